@@ -136,6 +136,8 @@ func (p *Publisher) PublishScheduled(ctx context.Context, topic string, event Ev
 		return Result{}, err
 	}
 	request.header.Set("X-KB-ScheduledMinutes", strconv.Itoa(minutes))
+	// Without it, a retry would schedule the event again if it was canceled after the first attempt.
+	request.header.Set("Flotilla-Call-ID", newUUID())
 	return p.send(ctx, request)
 }
 

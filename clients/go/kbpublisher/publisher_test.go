@@ -160,11 +160,16 @@ func TestScheduledEventHasItsDelay(t *testing.T) {
 		if err != nil || result != (Result{MessageID: "order-17"}) {
 			t.Errorf("returned %+v, %v", result, err)
 		}
-		for range 2 {
+		var callIDs [2]string
+		for attempt := range callIDs {
 			request := <-requests
 			if request.path != "POST /scheduled/orders" || request.header.Get("X-KB-ScheduledMinutes") != "10" {
 				t.Errorf("sent %s with %v", request.path, request.header)
 			}
+			callIDs[attempt] = request.header.Get("Flotilla-Call-ID")
+		}
+		if callIDs[0] == "" || callIDs[0] != callIDs[1] {
+			t.Errorf("the attempts had the call ids %q", callIDs)
 		}
 	}
 	tooSoon := `{"type":"about:blank","title":"invalid argument","status":400,"code":"INVALID_ARGUMENT",

@@ -30,6 +30,7 @@ async fn keys_and_message_ids_control_scheduled_messages() {
     Box::pin(reuse_canceled_ids(&client, &topic)).await;
     Box::pin(keep_the_order_of_a_key(&client, &topic)).await;
     Box::pin(use_the_headers_of_publish(&cluster)).await;
+    Box::pin(retry_after_a_cancellation(&cluster, &client)).await;
 }
 
 /// Goal: after a restart, the scheduler finds the messages, and knows which ones were canceled.
@@ -181,6 +182,30 @@ async fn use_the_headers_of_publish(cluster: &Cluster) {
         post("/scheduled/reminders", "morning").await.json()["duplicate"],
         false
     );
+}
+
+async fn retry_after_a_cancellation(cluster: &Cluster, client: &Client) {
+    phase("a retry does not undo a cancellation, but a new call does");
+    let post = async |node: usize, key: &str, call_id: &str| {
+        let request = HttpRequest::post("/scheduled/reminders", "noon")
+            .header("X-KB-ScheduledMinutes", "10")
+            .header("X-KB-MessageID", format!("retried-{key}"))
+            .header("Flotilla-Key", key)
+            .header("Flotilla-Call-ID", call_id);
+        let address = cluster.nodes()[node].http_address();
+        http::ask(&address, &request).await.unwrap().json()
+    };
+    let admin = client.admin();
+    for key in ["x", "y"] {
+        let first = post(0, key, "one").await;
+        let id = first["scheduled_id"].as_str().unwrap();
+        admin.cancel_scheduled(id).await.unwrap();
+        assert_eq!(post(1, key, "one").await["scheduled_id"], id);
+        let filter = ScheduledFilter::default().key(key);
+        let found = admin.find_scheduled(&filter, 1, None).await.unwrap();
+        assert_eq!(found.waiting, 0);
+        assert_eq!(post(2, key, "two").await["duplicate"], false);
+    }
 }
 
 /// Goal: a team lists and redrives its own failed messages, once, and learns nothing about those of another team.

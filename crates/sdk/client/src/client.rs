@@ -190,7 +190,10 @@ impl Client {
         publication: Publication,
         at: Timestamp,
     ) -> Result<Scheduled, ClientError> {
-        Ok(self.schedule(publication, When::At(at)).await?.scheduled)
+        Ok(self
+            .schedule(publication, When::At(at), None)
+            .await?
+            .scheduled)
     }
 
     /// Like [`publish_at`](Self::publish_at), with a delay from now.
@@ -200,18 +203,22 @@ impl Client {
         delay: Duration,
     ) -> Result<Scheduled, ClientError> {
         Ok(self
-            .schedule(publication, When::After(delay))
+            .schedule(publication, When::After(delay), None)
             .await?
             .scheduled)
     }
 
     /// Like [`publish_at`](Self::publish_at). The result also says whether a duplicate differs from the first message.
+    ///
+    /// If you retry the call yourself, pass the same random `call_id` each time. A retry then does not schedule a message again
+    /// that was canceled in the meantime. The retries of the client need none.
     pub async fn schedule(
         &self,
         publication: Publication,
         when: When,
+        call_id: Option<String>,
     ) -> Result<ScheduleOutcome, ClientError> {
-        scheduled::schedule(&self.core, publication, when).await
+        scheduled::schedule(&self.core, publication, when, call_id).await
     }
 
     /// Returns the partition to which [`publish`](Self::publish) would currently write the record. A record

@@ -1,5 +1,5 @@
 //! Scheduled messages that are due a few seconds later. Some have a message ID, and are scheduled again after an unclear
-//! response. Some are canceled.
+//! response. Some have a key, which can make them wait in another partition than the one that remembers their ID. Some are canceled.
 
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
@@ -9,7 +9,7 @@ use flotilla_checker::history::{
 };
 use flotilla_client::{
     Client, ClientError, NewTopic, PartitionIndex, ProducerRecord, Publication, Timestamp,
-    TopicName,
+    TopicName, When,
 };
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -83,7 +83,8 @@ impl Scheduler {
             let value = self.log.next_value();
             let partition = PartitionIndex::new(self.rng.random_range(0..PARTITIONS));
             let delay = Duration::from_millis(self.rng.random_range(DELAYS_MS));
-            let message = ProducerRecord::new(self.topic.clone(), encode(value));
+            let mut message = ProducerRecord::new(self.topic.clone(), encode(value));
+            message.key = (self.rng.random::<bool>()).then(|| format!("key-{value}").into());
             let publication = Publication::new(message.partition(partition));
             let name = TopicPartition::new(self.topic.as_str(), partition.get());
             let id = if self.rng.random() {
@@ -137,8 +138,14 @@ impl Scheduler {
                 message_id: Some(id.clone()),
                 due_ms: Some(due_ms),
             });
-            let due = Timestamp::from_millis(due_ms);
-            let scheduled = self.client.publish_at(publication.clone(), due).await;
+            let due = When::At(Timestamp::from_millis(due_ms));
+            // All tries are one call. Otherwise a delayed one could rightly schedule the message again after its cancellation.
+            let call_id = Some(id.clone());
+            let outcome = self
+                .client
+                .schedule(publication.clone(), due, call_id)
+                .await;
+            let scheduled = outcome.map(|outcome| outcome.scheduled);
             pending.end_with(scheduled.as_ref().map(response));
             match scheduled {
                 Ok(scheduled) => return Some(scheduled.message.id),

@@ -9,7 +9,7 @@ use flotilla_protocol::v1::schedule_message_request::Due;
 use flotilla_protocol::{ApiError, InternalUse, MESSAGE_ID_HEADER, SCHEDULED_ID_HEADER, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::FormatLevel;
-use flotilla_types::{ErrorCode, PartitionIndex, Timestamp, TopicName};
+use flotilla_types::{ErrorCode, MessageId, PartitionIndex, Timestamp, TopicName};
 
 use super::labels;
 use super::listing::Listing;
@@ -75,6 +75,7 @@ impl ScheduledService {
         let due = read_due(request.due, now, &located)?;
         refuse_large(&record)?;
         labels::check_message_id(record.message_id.as_deref())?;
+        let call_hash = request.call_id.as_deref().map(hash_call_id).transpose()?;
         add_message_id(&mut record);
         self.produce
             .refuse_record(&located, as_published(&record), origin)
@@ -85,6 +86,7 @@ impl ScheduledService {
             topic: topic.to_string(),
             partition: request.partition,
             due_ms: due.as_millis(),
+            call_hash: call_hash.filter(|_| record.message_id.is_some()),
             record: Some(record),
             ..WaitingMessage::default()
         };
@@ -195,6 +197,12 @@ fn refuse_large(record: &v1::Record) -> Result<(), ApiError> {
          send smaller payloads, or publish a reference to the data"
     );
     Err(ApiError::new(ErrorCode::BatchTooLarge, message))
+}
+
+fn hash_call_id(id: &str) -> Result<u64, ApiError> {
+    let hash =
+        MessageId::of(id).map_err(|_| errors::invalid("the call id must have 1 to 256 bytes"))?;
+    Ok(u128::from_be_bytes(hash.to_bytes()) as u64)
 }
 
 /// Consumers find the message id in a header, as in messages over HTTP.

@@ -135,12 +135,24 @@ impl Storing<'_> {
         }
     }
 
-    /// `None` if the earlier message was canceled, or is older than the deduplication window of the topic.
+    /// `None` if the message of another call was canceled, or is older than the deduplication window of the topic.
     async fn as_duplicate(
         &self,
         place: Place,
         earlier: Option<Earlier>,
     ) -> Result<Option<v1::ScheduleMessageResponse>, ApiError> {
+        let duplicate = |due_ms| v1::ScheduleMessageResponse {
+            scheduled_id: place.id(),
+            due_ms,
+            duplicate: true,
+            has_other_value: (earlier.as_ref())
+                .is_some_and(|one| value_of(&one.message) != value_of(self.message)),
+        };
+        let first = earlier.as_ref().map(|one| &one.message);
+        // A retry must not undo a cancellation that has followed its first attempt.
+        if let Some(first) = first.filter(|first| self.is_retry_of(first)) {
+            return Ok(Some(duplicate(first.due_ms)));
+        }
         let ScheduledService { node, jobs, .. } = self.service;
         let window_ms = self.target.config.deduplication_window_ms;
         let oldest_ms = node.now().minus_millis(window_ms.into()).as_millis();
@@ -158,16 +170,14 @@ impl Storing<'_> {
         if found.is_canceled {
             return Ok(None);
         }
-        let earlier = earlier.map(|earlier| earlier.message);
         // An earlier release deletes a record as soon as it is published or copied.
         let indexed_ms = found.messages.first().map(|message| message.due_ms);
-        let due_ms = earlier.as_ref().map(|one| one.due_ms).or(indexed_ms);
-        Ok(Some(v1::ScheduleMessageResponse {
-            scheduled_id: place.id(),
-            due_ms: due_ms.unwrap_or_default(),
-            duplicate: true,
-            has_other_value: earlier.is_some_and(|one| value_of(&one) != value_of(self.message)),
-        }))
+        let due_ms = first.map(|first| first.due_ms).or(indexed_ms);
+        Ok(Some(duplicate(due_ms.unwrap_or_default())))
+    }
+
+    fn is_retry_of(&self, first: &WaitingMessage) -> bool {
+        first.call_hash.is_some() && first.call_hash == self.message.call_hash
     }
 
     /// Without a partition, the partitions take turns.

@@ -1,4 +1,4 @@
-//! The headers that say when a message is published.
+//! The headers of a scheduled message that other messages do not have.
 
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use crate::state::HttpState;
 
 const MINUTES: &str = "X-KB-ScheduledMinutes";
 const AT: &str = "Flotilla-Scheduled-At";
+const CALL_ID: &str = "Flotilla-Call-ID";
 
 /// Refuses a request that asks for a delay, on a route that would send the message immediately.
 pub(crate) struct NoDelay;
@@ -51,6 +52,10 @@ pub(crate) fn read_due(headers: &HeaderMap) -> Result<When, Problem> {
              /publish/{{topic}} to publish it now"
         ))),
     }
+}
+
+pub(crate) fn read_call_id(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+    Ok(text(headers, CALL_ID)?.map(str::to_owned))
 }
 
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Problem> {

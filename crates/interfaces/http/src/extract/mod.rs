@@ -23,7 +23,7 @@ use crate::problem::{Problem, ProblemCode};
 use crate::state::HttpState;
 
 pub(crate) use self::at_most::AtMost;
-pub(crate) use self::due::{NoDelay, read_due};
+pub(crate) use self::due::{NoDelay, read_call_id, read_due};
 pub(crate) use self::from_object::FromObject;
 pub(crate) use self::page::PageQuery;
 pub(crate) use self::quotas::{UncountedCaller, admit};

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::records::publish::{Payload, read_payload, read_publication};
-use crate::extract::{Caller, InBodyIfAny, InPath, InQuery, read_due, topic_name};
+use crate::extract::{Caller, InBodyIfAny, InPath, InQuery, read_call_id, read_due, topic_name};
 use crate::problem::{Problem, ProblemBody, ProblemCode};
 use crate::state::HttpState;
 
@@ -105,6 +105,9 @@ pub(crate) struct NoQuery {}
              topic and at most 10 minutes. The id of a canceled message can be used again"),
         ("Idempotency-Key" = Option<String>, Header, max_length = 256, description =
             "A message id for one body. With another body, the request fails with 422, `IDEMPOTENCY_KEY_REUSED`"),
+        ("Flotilla-Call-ID" = Option<String>, Header, max_length = 256, description =
+            "A random value that is the same in every attempt of one call with a message id. A retry with it does not \
+             schedule a message again that was canceled in the meantime"),
         ("Flotilla-Key" = Option<String>, Header, description =
             "Key of the record. Records with the same key are published in the order of their due times"),
         ("Flotilla-Partition" = Option<u32>, Header, description =
@@ -132,7 +135,7 @@ pub(crate) async fn schedule(
     let (id, publication) = read_publication(topic, &headers, body.bytes)?;
     let outcome = caller
         .client
-        .schedule(publication, read_due(&headers)?)
+        .schedule(publication, read_due(&headers)?, read_call_id(&headers)?)
         .await?;
     let scheduled = outcome.scheduled;
     if outcome.has_other_value && headers.contains_key("idempotency-key") {

@@ -92,6 +92,7 @@ pub(crate) async fn schedule(
     core: &Core,
     publication: Publication,
     due: When,
+    call_id: Option<String>,
 ) -> Result<ScheduleOutcome, ClientError> {
     core.config.check_credentials()?;
     let topic = publication.record.topic.clone();
@@ -113,6 +114,7 @@ pub(crate) async fn schedule(
                 Due::AfterMs(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX))
             }
         }),
+        call_id: Some(call_id.unwrap_or_else(|| format!("{:016x}", rand::random::<u64>()))),
     };
     let indefinite = IndefiniteAttempts::default();
     let send = |channel, timeout| {
