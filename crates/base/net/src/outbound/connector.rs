@@ -61,7 +61,16 @@ impl Connector {
     pub(super) async fn addresses(&self, host: &str) -> Result<Vec<IpAddr>, OutboundError> {
         match self.proxy_for(host) {
             Some(proxy) if proxy.resolves_names => self.resolver.all_if_permitted(host).await,
-            _ => self.resolver.addresses_of_host(host).await,
+            Some(_) => match self.resolver.addresses_of_host(host).await {
+                Err(OutboundError::Unresolved { host, reason }) => {
+                    let reason = format!(
+                        "{reason}; if only the proxy can resolve it, set outbound.proxy_resolves"
+                    );
+                    Err(OutboundError::Unresolved { host, reason })
+                }
+                found => found,
+            },
+            None => self.resolver.addresses_of_host(host).await,
         }
     }
 

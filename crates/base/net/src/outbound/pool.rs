@@ -44,7 +44,11 @@ impl Pool {
         let mut builder = Client::builder(TokioExecutor::new());
         builder
             .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(AGE_MAX);
+            .pool_idle_timeout(AGE_MAX)
+            // A header that is folded (RFC 9112, section 5.2) or malformed must not turn an acknowledgement into a failure.
+            .http1_allow_obsolete_multiline_headers_in_responses(true)
+            .http1_allow_spaces_after_header_name_in_responses(true)
+            .http1_ignore_invalid_headers_in_responses(true);
         Self {
             kept: builder.build(connector.clone()),
             unkept: builder.pool_max_idle_per_host(0).build(connector.clone()),

@@ -146,6 +146,14 @@ async fn empty_body_has_a_length_and_status_needs_no_body() {
 }
 
 #[tokio::test]
+async fn status_counts_despite_folded_and_malformed_headers() {
+    let (client, _) = client(AllowedNetworks::loopback());
+    let response = &["HTTP/1.1 204 OK\r\na: 1\r\n 2\r\nb : 3\r\nno colon\r\n\r\n"];
+    let server = Server::start(response).await;
+    assert_eq!(post(&client, &server.url("127.0.0.1")).await, Ok(204));
+}
+
+#[tokio::test]
 async fn request_is_repeated_only_if_its_connection_was_stale() {
     let (client, _) = client(AllowedNetworks::loopback());
     let closing = Server::start(&[OK]).await;
