@@ -157,8 +157,26 @@ async fn check_credentials(client: &Client, http: &str) {
         "X-Api-Key=file:api-key,X-Tenant=********"
     );
 
-    phase("ambiguous signing secrets are refused");
+    phase("a hidden header keeps the secret of its name");
     let (admin, billing) = (client.admin(), work("billing"));
+    for (headers, is_accepted) in [
+        ("X-Api-Key=first,X-Tenant=********", true),
+        ("X-Api-Key=second,X-Tenant=********", true),
+        ("X-Tenant=********,X-Zone=********", false),
+    ] {
+        let set = BTreeMap::from([("headers".to_owned(), headers.to_owned())]);
+        let altered = admin.alter_subscription(&billing, set, Vec::new()).await;
+        assert_eq!(altered.is_ok(), is_accepted, "{headers}");
+    }
+    until("the new key is sent", TIMEOUT, async || {
+        let body = endpoint.received().len().to_string();
+        let request = deliver(client, &topic, &body, &endpoint).await;
+        assert_eq!(request.header("x-tenant"), "acme");
+        (request.header("x-api-key") == "second").then_some(())
+    })
+    .await;
+
+    phase("ambiguous signing secrets are refused");
     for secret in ["c2VjcmV0cw==", "whsec_c2VjcmV0cw", "file:unprefixed"] {
         let set = BTreeMap::from([("signing_secrets".to_owned(), secret.to_owned())]);
         let refused = admin

@@ -16,6 +16,7 @@ pub(crate) fn seal(
     present: Option<&SubscriptionSettings>,
     keys: Option<&SecretKeys>,
 ) -> Result<SubscriptionSettings, ApiError> {
+    keep_hidden_headers(&mut config, present)?;
     let stored = present.map(stored).unwrap_or_default();
     let mut hidden_count = BTreeMap::<_, usize>::new();
     for (key, secret) in config.secrets_mut() {
@@ -65,6 +66,28 @@ pub(crate) fn hide(mut config: SubscriptionSettings) -> SubscriptionSettings {
         }
     }
     config
+}
+
+/// Headers are matched by name. By position, one would get the secret of another when a header is replaced.
+fn keep_hidden_headers(
+    config: &mut SubscriptionSettings,
+    present: Option<&SubscriptionSettings>,
+) -> Result<(), ApiError> {
+    let stored = present.map(|present| present.endpoint.headers.as_slice());
+    let headers = config.endpoint.headers.iter_mut();
+    for header in headers.filter(|header| header.value == SubscriptionSecret::Hidden) {
+        let same = stored.unwrap_or_default().iter().find(|stored| {
+            stored.name.eq_ignore_ascii_case(&header.name)
+                && matches!(stored.value, SubscriptionSecret::Sealed(_))
+        });
+        let Some(same) = same else {
+            return Err(invalid(format!(
+                "headers contains {header}, but no secret is stored for this header: write the secret itself"
+            )));
+        };
+        header.value = same.value.clone();
+    }
+    Ok(())
 }
 
 /// The encrypted secrets by key.
