@@ -10,13 +10,13 @@ use crate::setup;
 
 const VERSION_MIN: u32 = 16;
 
+/// No refusal is permanent: during a failover, the address can lead to the standby before it is promoted.
 pub(super) async fn admit(
     session: &Session,
     settings: &ConnectorSettings,
 ) -> Result<(), CaptureError> {
     let (host, version) = (session.server().host(), session.server().major_version());
     let slot = setup::find_slot(session, &settings.slot).await?;
-    // During a failover, the address can lead to the standby before it is promoted.
     if slot.is_some_and(|slot| slot.is_synced) {
         return Err(CaptureError::Transient(format!(
             "{host} is a standby with a copy of replication slot {}, which can be read only after a promotion: promote it, \
@@ -46,7 +46,7 @@ pub(super) async fn admit(
     } else {
         return Ok(());
     };
-    Err(CaptureError::Permanent(format!(
+    Err(CaptureError::Transient(format!(
         "{host} is a standby, and {reason}"
     )))
 }
