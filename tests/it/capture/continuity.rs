@@ -65,7 +65,12 @@ const HARMED: [(&str, &[&str]); 8] = [
     ),
 ];
 
-const UNHARMED: [(&str, &[&str]); 4] = [
+/// These get all their events without a stop, the first one by a repair.
+const UNHARMED: [(&str, &[&str]); 5] = [
+    (
+        "parted_hidden",
+        &["TRUNCATE $_a; INSERT INTO $ VALUES (2, 2)", "VACUUM FULL $"],
+    ),
     ("parted_shrunk", &["DROP TABLE $_b"]),
     (
         "vacuumed",

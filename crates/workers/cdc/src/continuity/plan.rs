@@ -58,6 +58,8 @@ pub(crate) struct Plan {
 
 enum Verdict {
     Continuous,
+    /// The catalog shows no gap, but cannot rule one out. A repair compares the table with its topic.
+    Unproved,
     Gap(Cause),
     /// The topic owes nothing to an earlier table with this name.
     New,
@@ -129,9 +131,14 @@ impl Planner<'_> {
         let mark = self.saved.tables.get(&seen.name);
         match (self.judge(seen, mark), mark) {
             (Verdict::Continuous, Some(mark)) => self.go_on(seen, mark),
+            (Verdict::Unproved, Some(mark)) => {
+                let table = seen.name.clone();
+                self.plan.findings.push(Finding::Stale { table });
+                self.go_on(seen, mark);
+            }
             (Verdict::Gap(cause), _) => self.on_gap(seen, mark, cause),
             (Verdict::Undecided, _) => self.plan.undecided.push(seen.name.clone()),
-            (Verdict::New | Verdict::Continuous, _) => self.on_new(seen, mark),
+            (Verdict::New | Verdict::Continuous | Verdict::Unproved, _) => self.on_new(seen, mark),
         }
     }
 
@@ -174,7 +181,10 @@ impl Planner<'_> {
         let is_explained = mark.truncated_at.is_some_and(|at| at >= mark.files_at)
             || !(self.survey.publication.operations).has_truncate();
         if !changes.is_truncated || is_explained || !matters(&Cause::PartitionTruncated) {
-            Verdict::Continuous
+            match changes.is_unproved && matters(&Cause::PartitionTruncated) {
+                true => Verdict::Unproved,
+                false => Verdict::Continuous,
+            }
         } else if seen.is_settled {
             Verdict::Gap(Cause::PartitionTruncated)
         } else {

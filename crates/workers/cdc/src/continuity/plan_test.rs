@@ -230,6 +230,22 @@ fn a_truncate_of_all_partitions_waits_for_the_stream() {
 }
 
 #[test]
+fn a_partition_that_is_written_again_without_old_rows_is_repaired() {
+    for ignores_removed_partitions in [false, true] {
+        let mut world = World::new();
+        world.policy.ignores_removed_partitions = ignores_removed_partitions;
+        world.act(Action::VacuumFull);
+        let mut first = world.seen.rows.first_entry().unwrap();
+        first.get_mut().lacks_old_rows = true;
+        let plan = world.check();
+        assert!(plan.gaps.is_empty() && plan.copy.is_empty());
+        let is_repaired = world.saved.stale_tables().eq([TABLE]);
+        assert_eq!(is_repaired, !ignores_removed_partitions);
+        assert_eq!(world.check(), Plan::default());
+    }
+}
+
+#[test]
 fn an_unused_partition_can_go_once_the_stream_has_shown_no_change_of_it() {
     for action in [Action::Detach, Action::TruncatePartition] {
         for (gets_rows, gaps) in [(false, 0), (true, 1)] {

@@ -111,6 +111,8 @@ pub(crate) struct FileRows {
     pub(crate) is_truncated: bool,
     /// It looks like the work of `pg_repack`, and no column has changed that existed before.
     pub(crate) may_be_repacked: bool,
+    /// No row is older than the previous survey, so nothing proves that the file continues the previous one.
+    pub(crate) lacks_old_rows: bool,
 }
 
 /// A selected table, as it is now.
@@ -149,6 +151,8 @@ pub(super) struct FileChanges {
     pub(super) is_truncated: bool,
     /// An unused partition was removed or truncated. The stream may still bring rows of it.
     pub(super) awaits_stream: bool,
+    /// A file looks like the work of `VACUUM FULL`, which can have erased the traces of a gap.
+    pub(super) is_unproved: bool,
 }
 
 impl TableMark {
@@ -195,6 +199,7 @@ impl TableMark {
         }
         let is_altered = self.columns != seen.columns;
         let mut truncated = BTreeMap::new();
+        let mut is_unproved = false;
         for (id, new) in &seen.files {
             let Some(rows) = seen.rows.get(id) else {
                 continue;
@@ -219,6 +224,9 @@ impl TableMark {
                 });
             } else if seen.is_partitioned && rows.is_truncated && !is_moved {
                 truncated.insert(*id, rows.maker);
+            } else if rows.lacks_old_rows && !rows.is_truncated && !rows.may_be_repacked {
+                // The TOAST table shows all gaps of a table without partitions.
+                is_unproved |= seen.is_partitioned || new.toast.is_none();
             }
         }
         let maker = truncated.values().next();
@@ -232,6 +240,7 @@ impl TableMark {
             causes,
             is_truncated,
             awaits_stream: !removed.is_empty() || (!is_truncated && maker.is_some()),
+            is_unproved,
         }
     }
 }

@@ -106,5 +106,6 @@ async fn read_file(
         is_rewritten: row.is_true(4),
         is_truncated: row.is_true(5),
         may_be_repacked: row.is_true(6) && !is_hidden,
+        lacks_old_rows: row.is_true(7) && !is_hidden,
     }))
 }

@@ -49,6 +49,8 @@ WITH RECURSIVE sample AS MATERIALIZED (
         (SELECT NOT created = linked FROM toast),
         (SELECT count(*) FILTER (WHERE age(s.writer) NOT BETWEEN 0 AND age(m.writer)) > count(*) FILTER (WHERE s.writer = m.writer)
          FROM sample s, maker m)) AS is_likely
+), old_rows AS (
+    SELECT NOT EXISTS (SELECT FROM sample s WHERE age(s.writer) NOT BETWEEN 0 AND age('{surveyed}'::xid)) AS are_missing
 )
 SELECT m.writer,
     EXISTS (SELECT FROM sample),
@@ -61,7 +63,7 @@ SELECT m.writer,
             AND NOT r.is_likely AND NOT EXISTS (SELECT FROM primary_key WHERE was_empty)
         OR EXISTS (SELECT FROM sample s, alterations a WHERE s.writer = a.writer)
         -- Later statements can have replaced both traces. Then a column has changed, and no row is older than the previous survey.
-        OR f.reltuples >= 0 AND NOT EXISTS (SELECT FROM sample s WHERE age(s.writer) NOT BETWEEN 0 AND age('{surveyed}'::xid))
+        OR f.reltuples >= 0 AND o.are_missing
             AND EXISTS (SELECT FROM sample s, alterations a WHERE a.is_old_column AND (r.is_likely OR age(s.writer) >= age(a.writer))),
     -- TRUNCATE resets the estimate of rows, until the next ANALYZE. VACUUM FULL sets it, and keeps the writers of the rows.
     m.writer NOT IN (SELECT writer FROM alterations) AND (f.reltuples < 0
@@ -69,5 +71,6 @@ SELECT m.writer,
             AND {was_never_truncated} AND pg_stat_get_tuples_inserted({file}) > pg_stat_get_tuples_deleted({file})
             AND pg_stat_get_analyze_count({file}) + pg_stat_get_autoanalyze_count({file})
                 + pg_stat_get_vacuum_count({file}) + pg_stat_get_autovacuum_count({file}) > 0),
-    r.is_likely AND NOT EXISTS (SELECT FROM alterations WHERE is_old_column)
-FROM file f, maker m, repack r
+    r.is_likely AND NOT EXISTS (SELECT FROM alterations WHERE is_old_column),
+    o.are_missing
+FROM file f, maker m, repack r, old_rows o
