@@ -68,7 +68,8 @@ impl OutboundProxy {
         stream.write_all(&request).await?;
         let advice = match read_status(stream).await? {
             Some(200..300) => return Ok(()),
-            Some(407) => format!("407: {LOGIN_ADVICE}"),
+            // Tinyproxy answers a wrong login with 401.
+            Some(status @ (401 | 407)) => format!("{status}: {LOGIN_ADVICE}"),
             Some(403) if !self.resolves_names => {
                 "403: allow tunnels to this address and port, or see outbound.proxy_resolves"
                     .to_owned()
