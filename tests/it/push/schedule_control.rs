@@ -200,7 +200,7 @@ async fn retry_after_a_cancellation(cluster: &Cluster, client: &Client) {
         let first = post(0, key, "one").await;
         let id = first["scheduled_id"].as_str().unwrap();
         admin.cancel_scheduled(id).await.unwrap();
-        assert_eq!(post(1, key, "one").await["scheduled_id"], id);
+        assert_eq!(post(1, key, "one").await, first);
         let filter = ScheduledFilter::default().key(key);
         let found = admin.find_scheduled(&filter, 1, None).await.unwrap();
         assert_eq!(found.waiting, 0);

@@ -141,17 +141,13 @@ impl Storing<'_> {
         place: Place,
         earlier: Option<Earlier>,
     ) -> Result<Option<v1::ScheduleMessageResponse>, ApiError> {
-        let duplicate = |due_ms| v1::ScheduleMessageResponse {
-            scheduled_id: place.id(),
-            due_ms,
-            duplicate: true,
-            has_other_value: (earlier.as_ref())
-                .is_some_and(|one| value_of(&one.message) != value_of(self.message)),
-        };
         let first = earlier.as_ref().map(|one| &one.message);
-        // A retry must not undo a cancellation that has followed its first attempt.
+        // A retry gets the response of the first attempt. It must not undo a cancellation that has followed that attempt.
         if let Some(first) = first.filter(|first| self.is_retry_of(first)) {
-            return Ok(Some(duplicate(first.due_ms)));
+            return Ok(Some(v1::ScheduleMessageResponse {
+                due_ms: first.due_ms,
+                ..self.as_new(place)
+            }));
         }
         let ScheduledService { node, jobs, .. } = self.service;
         let window_ms = self.target.config.deduplication_window_ms;
@@ -173,11 +169,18 @@ impl Storing<'_> {
         // An earlier release deletes a record as soon as it is published or copied.
         let indexed_ms = found.messages.first().map(|message| message.due_ms);
         let due_ms = first.map(|first| first.due_ms).or(indexed_ms);
-        Ok(Some(duplicate(due_ms.unwrap_or_default())))
+        Ok(Some(v1::ScheduleMessageResponse {
+            scheduled_id: place.id(),
+            due_ms: due_ms.unwrap_or_default(),
+            duplicate: true,
+            has_other_value: first.is_some_and(|first| value_of(first) != value_of(self.message)),
+        }))
     }
 
     fn is_retry_of(&self, first: &WaitingMessage) -> bool {
-        first.call_hash.is_some() && first.call_hash == self.message.call_hash
+        first.call_hash.is_some()
+            && first.call_hash == self.message.call_hash
+            && value_of(first) == value_of(self.message)
     }
 
     /// Without a partition, the partitions take turns.
