@@ -7,6 +7,7 @@ use flotilla_protocol::{MESSAGE_ID_HEADER, OffsetSpec};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use futures::StreamExt;
 use futures::stream;
+use percent_encoding::percent_decode;
 use tokio::time::{Instant, timeout_at};
 
 use super::MessagePosition;
@@ -213,11 +214,18 @@ async fn scan(core: &Core, scan: &Scan, message_id: &str) -> Result<Scanned, Cli
     }
 }
 
+/// Requests and CloudEvents have some ids in percent-encoded form, so both forms match.
 fn has_id(record: &ConsumerRecord, message_id: &str) -> bool {
+    let given = message_id.as_bytes();
+    let encodes = |encoded: &[u8], id: &[u8]| percent_decode(encoded).eq(id.iter().copied());
     let mut headers = record.headers.iter();
     headers.any(|header| {
         [MESSAGE_ID_HEADER, OUTBOX_ID_HEADER, "ce-id", "ce_id"].contains(&header.key.as_str())
-            && header.value.as_deref() == Some(message_id.as_bytes())
+            && header.value.as_deref().is_some_and(|stored| {
+                stored == given
+                    || encodes(given, stored)
+                    || (header.key == "ce-id" && encodes(stored, given))
+            })
     })
 }
 
