@@ -11,7 +11,7 @@ use flotilla_harness::http::{HttpRequest, ask, get};
 use flotilla_harness::phase::phase;
 use serde_json::Value;
 
-use super::delivery::{TIMEOUT, handle, read, subscription, work};
+use super::delivery::{TIMEOUT, describe, handle, read, subscription, work};
 use super::secrets::{deliver, start_with_key};
 use crate::support::topics::{create, name};
 
@@ -156,6 +156,18 @@ async fn check_credentials(client: &Client, http: &str) {
         described["config"]["headers"],
         "X-Api-Key=file:api-key,X-Tenant=********"
     );
+
+    phase("a refusal that repeats credentials does not show them");
+    let echo = "wrong key k-17 or password open sesame";
+    let refusing = Endpoint::start(move |_| Reply::With(302, "location", echo.to_owned())).await;
+    let refused = subscribe(client, "refusing", &refusing, &config).await;
+    deliver(client, &refused, "order", &refusing).await;
+    let masked = "wrong key ******** or password ********";
+    until("the state quotes the response", TIMEOUT, async || {
+        let state = describe(client, "refusing").await.state?;
+        state.detail.ends_with(masked).then_some(())
+    })
+    .await;
 
     phase("a hidden header keeps the secret of its name");
     let (admin, billing) = (client.admin(), work("billing"));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, InternalUse, v1};
 use flotilla_state::access::Resource;
 use tonic::Response;
 
@@ -66,6 +66,14 @@ impl LocalCall for v1::ListJobsRequest {
         let mut listed = service.list(&origin).await?;
         let sees = |job: &v1::Job| service.node.sees(&origin, Resource::Job(&job.name));
         listed.parts.retain(sees);
+        // The report of a subscription quotes responses of its endpoint, which can repeat messages.
+        if !service.node.may_everything(origin.caller()) {
+            for job in &mut listed.parts {
+                if let Some(InternalUse::Subscription(_)) = InternalUse::of(&job.name) {
+                    job.report = None;
+                }
+            }
+        }
         Ok(list_response(listed))
     }
 }

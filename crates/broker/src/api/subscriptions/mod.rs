@@ -10,6 +10,7 @@
 mod create;
 mod effects;
 mod messages;
+mod responses;
 mod rewind;
 mod secrets;
 mod service;

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::create::{create_subscription, delete_subscription};
 use super::effects::refuse_ineffective;
+use super::responses::hide_responses;
 use super::rewind::{check_cancellation, check_level, check_rewind};
 use super::{check_endpoint, check_filter, checked, messages, seal, trace, work_id};
 use crate::api::jobs::JobService;
@@ -311,6 +312,12 @@ impl LocalCall for v1::ListSubscriptionsRequest {
             for subscription in &mut subscriptions {
                 let name = messages::read_name(&subscription.name)?;
                 subscription.state = states.remove(progress_topic(&name).as_str());
+                let topic = Resource::Topic(&subscription.topic);
+                if let Some(state) = &mut subscription.state
+                    && !(service.node).may(origin.caller(), AccessAction::Consume, topic)
+                {
+                    hide_responses(state);
+                }
             }
         }
         Ok(v1::ListSubscriptionsResponse { subscriptions })

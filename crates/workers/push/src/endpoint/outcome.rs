@@ -53,6 +53,7 @@ impl Ended {
     }
 
     /// Like [`reason`](Self::reason), with the beginning of the response. Only the title of an HTML page is quoted.
+    /// The broker finds the quote by the words before it, and hides it from callers that may not read the messages.
     pub(crate) fn cause(&self) -> String {
         let mut text = self.detail.as_str();
         if text.starts_with('<') {

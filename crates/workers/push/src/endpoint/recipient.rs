@@ -14,6 +14,7 @@ use super::access_token::AccessTokens;
 use super::headers::{Attempt, HeaderRules};
 use super::outcome::{Ended, Health, Verdict};
 use super::response::{excerpt, outcome_of};
+use super::secret::Secret;
 use super::token_request::{TokenError, TokenSource};
 
 /// The settings and credentials for all requests of a subscription.
@@ -25,6 +26,12 @@ pub(crate) struct Recipient {
     pub(super) access_tokens: Option<(TokenSource, Arc<AccessTokens>)>,
     /// Replaces the client of the node if the subscription has its own certificates.
     pub(super) client: Option<OutboundClient>,
+}
+
+/// A response, and the access token of its request.
+struct Reply {
+    response: OutboundResponse,
+    access_token: Option<Secret>,
 }
 
 /// Why there is no response.
@@ -61,7 +68,7 @@ impl Recipient {
             is_test: false,
         };
         match self.post(client, attempt).await {
-            Ok(response) => outcome_of(&response, Utc::now()),
+            Ok(reply) => outcome_of(&reply.response, self.credentials(&reply), Utc::now()),
             Err(error) => Ended {
                 verdict: Verdict::Retry { after: None },
                 health: error.health(),
@@ -96,7 +103,10 @@ impl Recipient {
             is_test: true,
         };
         match self.post(client, attempt).await {
-            Ok(response) => (Some(response.status), excerpt(&response)),
+            Ok(reply) => (
+                Some(reply.response.status),
+                excerpt(&reply.response, self.credentials(&reply)),
+            ),
             Err(error) => (None, error.with_advice()),
         }
     }
@@ -117,7 +127,7 @@ impl Recipient {
         &self,
         client: &OutboundClient,
         attempt: Attempt<'_>,
-    ) -> Result<OutboundResponse, PostError> {
+    ) -> Result<Reply, PostError> {
         let client = self.client.as_ref().unwrap_or(client);
         let time_limit = self.config.attempt_timeout;
         let access_token = match &self.access_tokens {
@@ -141,7 +151,15 @@ impl Recipient {
         {
             tokens.discard(refused);
         }
-        Ok(response)
+        Ok(Reply {
+            response,
+            access_token,
+        })
+    }
+
+    fn credentials<'a>(&'a self, reply: &'a Reply) -> impl Iterator<Item = &'a Secret> {
+        let fixed = self.headers.fixed.iter().map(|(_, value)| value);
+        fixed.chain(&reply.access_token)
     }
 }
 

@@ -6,6 +6,7 @@ use chrono::{DateTime, NaiveDateTime, Utc};
 use flotilla_net::OutboundResponse;
 
 use super::outcome::{Ended, Health, Verdict};
+use super::secret::{Secret, mask};
 use crate::limits::RESPONSE_EXCERPT_BYTES_MAX;
 
 /// The response header that says what happens to the message next.
@@ -15,8 +16,12 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// The obsolete forms of dates that recipients must accept (RFC 9110, section 5.6.7).
 const OBSOLETE_DATES: [&str; 2] = ["%A, %d-%b-%y %H:%M:%S GMT", "%a %b %e %H:%M:%S %Y"];
 
-/// `now` is the time at which the response has arrived.
-pub(super) fn outcome_of(response: &OutboundResponse, now: DateTime<Utc>) -> Ended {
+/// `sent` has the credentials of the request. `now` is the time at which the response has arrived.
+pub(super) fn outcome_of<'a>(
+    response: &OutboundResponse,
+    sent: impl IntoIterator<Item = &'a Secret>,
+    now: DateTime<Utc>,
+) -> Ended {
     let is_success = (200..300).contains(&response.status);
     let asked = response.header(DISPOSITION);
     let asked = asked.map(|text| text.trim().to_ascii_lowercase());
@@ -47,23 +52,24 @@ pub(super) fn outcome_of(response: &OutboundResponse, now: DateTime<Utc>) -> End
         detail: if is_success {
             String::new()
         } else {
-            excerpt(response)
+            excerpt(response, sent)
         },
     }
 }
 
-/// The beginning of the response, or the target of a redirect.
-pub(super) fn excerpt(response: &OutboundResponse) -> String {
+/// The beginning of the response, or the target of a redirect, without the credentials that were sent.
+pub(super) fn excerpt<'a>(
+    response: &OutboundResponse,
+    sent: impl IntoIterator<Item = &'a Secret>,
+) -> String {
     let text = match response.header("location") {
         Some(target) if (300..400).contains(&response.status) => {
             format!("redirects are not followed, and this one leads to {target}").into()
         }
-        _ => {
-            let end = response.body.len().min(RESPONSE_EXCERPT_BYTES_MAX);
-            String::from_utf8_lossy(&response.body[..end])
-        }
+        _ => String::from_utf8_lossy(&response.body),
     };
-    // Bytes that are not UTF-8 have become longer.
+    // After the cut, the beginning of a secret would not be recognised.
+    let text = mask(&text, sent);
     let end = text.floor_char_boundary(RESPONSE_EXCERPT_BYTES_MAX);
     text[..end].trim().to_owned()
 }

@@ -1,5 +1,6 @@
 //! Reads the secrets of a subscription.
 
+use std::cmp::Reverse;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -8,6 +9,11 @@ use base64::engine::general_purpose::STANDARD;
 use flotilla_client::SubscriptionSecret;
 use flotilla_secrets::{SecretKeys, read_secret_file, read_secret_variable, subscription_place};
 use flotilla_types::WorkName;
+
+/// Stands for a secret in a text.
+const MASK: &str = "********";
+/// A shorter value would match by chance, and make the text unreadable.
+const MASKED_BYTES_MIN: usize = 4;
 
 /// A secret that is protected from accidental logging.
 #[derive(Clone, PartialEq, Eq)]
@@ -80,6 +86,38 @@ impl Secret {
     pub(crate) fn reveal(&self) -> &str {
         &self.0
     }
+
+    /// The value of a header without its scheme, and the password of a Basic login.
+    fn revealing_parts(&self) -> Vec<String> {
+        let (scheme, rest) = self.0.split_once(' ').unwrap_or_default();
+        let is_scheme = |name: &&str| scheme.eq_ignore_ascii_case(name);
+        let has_scheme = ["basic", "bearer", "token"].iter().any(is_scheme);
+        let mut parts = vec![if has_scheme { rest } else { self.reveal() }.to_owned()];
+        if is_scheme(&"basic")
+            && let Ok(login) = STANDARD.decode(rest)
+            && let Some((_, password)) = String::from_utf8_lossy(&login).split_once(':')
+        {
+            parts.push(password.to_owned());
+        }
+        parts.retain(|part| part.len() >= MASKED_BYTES_MIN);
+        parts
+    }
+}
+
+/// Replaces the values of headers in a response, which may repeat them, even without a scheme or with escapes.
+pub(super) fn mask<'a>(text: &str, sent: impl IntoIterator<Item = &'a Secret>) -> String {
+    let mut forms = Vec::new();
+    for value in sent.into_iter().flat_map(Secret::revealing_parts) {
+        let json = serde_json::Value::from(value.as_str()).to_string();
+        let json = &json[1..json.len() - 1];
+        let encoded: String = form_urlencoded::byte_serialize(value.as_bytes()).collect();
+        forms.extend([json.replace('/', "\\/"), json.to_owned(), encoded, value]);
+    }
+    // A secret can be a part of a longer one.
+    forms.sort_by_key(|form| Reverse(form.len()));
+    forms.dedup();
+    let forms = forms.iter();
+    forms.fold(text.to_owned(), |text, form| text.replace(form, MASK))
 }
 
 impl fmt::Debug for Secret {
@@ -100,6 +138,28 @@ mod tests {
     use std::fs;
 
     use super::*;
+
+    #[test]
+    fn repeated_credentials_are_masked() {
+        let sent = [
+            Secret::from("Bearer a/b+c="),
+            Secret::basic("shop", "open sesame"),
+            Secret::from("key-1"),
+            Secret::from("key-1-long"),
+            Secret::from("1"),
+        ];
+        for text in [
+            "a/b+c=",
+            r"a\/b+c=",
+            "a%2Fb%2Bc%3D",
+            "c2hvcDpvcGVuIHNlc2FtZQ==",
+            "open sesame",
+            "key-1-long",
+        ] {
+            let masked = mask(&format!("401: {text} is wrong"), &sent);
+            assert_eq!(masked, "401: ******** is wrong");
+        }
+    }
 
     #[test]
     fn only_files_in_the_directory_are_read() {
