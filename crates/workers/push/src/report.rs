@@ -113,6 +113,8 @@ pub(crate) struct Status {
     /// Number of requests that may be in flight.
     pub(crate) window: usize,
     pub(crate) in_flight: usize,
+    /// Number of messages that wait for a retry.
+    pub(crate) retrying: usize,
     pub(crate) saved_before: BTreeMap<PartitionIndex, Offset>,
 }
 
@@ -324,7 +326,7 @@ impl Report {
             lag_messages: self.lag.latest.messages,
             lag: self.lag.latest.age,
             caught_up_in: self.lag.caught_up_in().filter(|_| !is_down),
-            waiting_for_retry: ledger.open_count().saturating_sub(in_flight) as u64,
+            waiting_for_retry: status.retrying as u64,
             in_flight: u32::try_from(in_flight).unwrap_or(u32::MAX),
             window: size,
             delivered: self.delivered,

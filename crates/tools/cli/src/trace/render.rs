@@ -1,7 +1,7 @@
 //! Traces as tables and as JSON.
 
 use flotilla_api_json::{MessageTraceBody, SearchedBody};
-use flotilla_client::admin::{MessageTrace, Searched, TimelineEvent};
+use flotilla_client::admin::{MessageTrace, Searched, SubscriptionPhase, TimelineEvent};
 use flotilla_client::{Admin, Timestamp};
 use serde::Serialize;
 
@@ -41,6 +41,34 @@ pub(super) async fn traces(
         self::message(message, output)?;
         for error in admin.filter_errors(message).await {
             output.line(one_line(&error))?;
+        }
+        stopped_subscriptions(admin, message, output).await?;
+    }
+    Ok(())
+}
+
+/// The time of a next attempt does not hold while its subscription is stopped.
+async fn stopped_subscriptions(
+    admin: &Admin,
+    message: &MessageTrace,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let traces = message.subscriptions.iter();
+    for trace in traces.filter(|trace| trace.next_attempt_at().is_some()) {
+        let name = &trace.subscription;
+        let described = admin.describe_subscription(name).await;
+        let Some(state) = described.ok().and_then(|described| described.state) else {
+            continue;
+        };
+        if !matches!(
+            state.phase,
+            SubscriptionPhase::Starting | SubscriptionPhase::Delivering
+        ) {
+            let (phase, detail) = (state.phase.as_str(), one_line(&state.detail));
+            let line = format!(
+                "the next attempt can be later, because subscription {name} is {phase}. {detail}"
+            );
+            output.line(line.trim_end())?;
         }
     }
     Ok(())

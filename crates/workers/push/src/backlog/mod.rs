@@ -192,6 +192,18 @@ impl Backlog {
         self.busy.contains_key(&place)
     }
 
+    /// Number of messages that were attempted, and wait for their next attempt.
+    pub(crate) fn retrying_count(&self) -> usize {
+        let ledger = self.ledger();
+        let open = ledger
+            .sources
+            .values()
+            .flat_map(|progress| progress.open.values());
+        let busy = self.busy.keys().filter_map(|place| ledger.open(*place));
+        open.filter(|open| open.is_attempted()).count()
+            - busy.filter(|open| open.is_attempted()).count()
+    }
+
     /// Records that the filter has selected a message in the background, so that it is not evaluated again for the next attempt.
     pub(crate) fn note_selected(&mut self, place: MessagePlace) {
         self.selected.insert(place);

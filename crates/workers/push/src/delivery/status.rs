@@ -2,6 +2,7 @@
 
 use flotilla_client::DeliveryOrder;
 use flotilla_client::admin::SubscriptionPhase;
+use tokio::time::Instant;
 
 use super::Delivery;
 use crate::endpoint::rfc_3339;
@@ -20,6 +21,7 @@ impl Delivery {
             restriction,
             window: self.window_size(),
             in_flight: self.attempts.in_flight(),
+            retrying: self.backlog.retrying_count(),
             saved_before: expiry::saved_before(self.surveyor.latest(), ledger),
         };
         self.report.publish(ledger, status);
@@ -60,9 +62,19 @@ impl Delivery {
             (None, Some(cause)) if ledger.open_count() > 0 => {
                 format!("the last attempt has failed: {cause}")
             }
+            (None, _) if self.waits_for_rate() => {
+                "messages wait because of max_per_second".to_owned()
+            }
             (None, _) => String::new(),
         };
         (SubscriptionPhase::Delivering, detail)
+    }
+
+    fn waits_for_rate(&self) -> bool {
+        let now_ms = self.context.now().as_millis();
+        self.settings.config().max_per_second.is_some()
+            && self.attempts.next_start() > Instant::now()
+            && self.backlog.queue().ready_count(now_ms, 1) > 0
     }
 }
 
