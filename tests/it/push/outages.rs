@@ -269,6 +269,8 @@ async fn skipping_all_refused_messages_ends_the_outage(cluster: &Cluster) {
         .await;
     hook.assert_prints("subscription resume NAME", 0, "was not paused")
         .await;
+    hook.assert_prints("subscription rewind NAME --to 15", 2, "15 messages before")
+        .await;
     hook.assert_prints("subscription rewind NAME --to 20 --skip", 0, "20 skipped")
         .await;
     hook.wait_for_phase(SubscriptionPhase::Delivering, "").await;

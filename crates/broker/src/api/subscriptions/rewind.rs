@@ -55,6 +55,19 @@ pub(super) async fn check_rewind(
     let Some(Kind::Rewind(rewind) | Kind::Skip(rewind)) = &request.kind else {
         return Ok(());
     };
+    node.catch_up().await?;
+    let state = node.state();
+    let Some(work) = state.work().get(&work_id(name.clone())) else {
+        // The metadata group refuses the request.
+        return Ok(());
+    };
+    let (source, _) = read_work(work)?;
+    if state.topic_named(&source.topic).is_none() {
+        let topic = &source.topic;
+        let message =
+            format!("topic {topic} was deleted, so its messages cannot be delivered again");
+        return Err(ApiError::new(ErrorCode::UnknownTopic, message));
+    }
     let offsets = match &rewind.to {
         Some(To::Offsets(offsets)) => &offsets.offsets,
         Some(To::TimestampMs(at)) if *at > node.now().as_millis() + CLOCK_DIFFERENCE_MS => {
@@ -64,12 +77,6 @@ pub(super) async fn check_rewind(
         }
         Some(To::TimestampMs(_)) | None => return Ok(()),
     };
-    let state = node.state();
-    let Some(work) = state.work().get(&work_id(name.clone())) else {
-        // The metadata group refuses the request.
-        return Ok(());
-    };
-    let (source, _) = read_work(work)?;
     let ends = v1::ListOffsetsRequest {
         topic: source.topic.to_string(),
         partitions: offsets.keys().copied().collect(),

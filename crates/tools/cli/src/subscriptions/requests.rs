@@ -195,10 +195,13 @@ impl Requester<'_> {
         state: &SubscriptionState,
         obstacle: &mut Option<SubscriptionPhase>,
     ) {
-        let is_stopped = !matches!(
-            state.phase,
-            SubscriptionPhase::Starting | SubscriptionPhase::Delivering
-        );
+        let is_stopped = match state.phase {
+            SubscriptionPhase::Starting | SubscriptionPhase::Delivering => false,
+            SubscriptionPhase::Failing => true,
+            SubscriptionPhase::Paused | SubscriptionPhase::BreakerOpen => {
+                state.redrive.is_some_and(|(done, total)| done < total)
+            }
+        };
         if is_stopped {
             self.show_obstacle("the redrive waits", state, obstacle);
         }

@@ -21,6 +21,7 @@ pub(crate) struct Rewind {
 impl Reading {
     pub(crate) fn rewind(&mut self, rewind: &Rewind, backlog: &mut Backlog) -> Rewound {
         let (origin, mut rewound) = (Origin::Topic, Rewound::default());
+        let mut repeats_finished = false;
         for (&partition, before) in &rewind.before {
             let source = Source { origin, partition };
             self.reader.stop(source);
@@ -31,7 +32,9 @@ impl Reading {
             let open: Vec<_> = open.map(|(offset, _)| *offset).collect();
             let unread = target.get().saturating_sub(next.max(before.start).get());
             let unfinished = open.len() as u64 + unread;
-            rewound.repeated += next.get().saturating_sub(target.get());
+            let repeated = next.get().saturating_sub(target.get());
+            rewound.repeated += repeated;
+            repeats_finished |= repeated > (ledger.open_count_of(source) - open.len()) as u64;
             if !rewind.skips {
                 rewound.waiting += unfinished;
                 continue;
@@ -48,9 +51,14 @@ impl Reading {
                 backlog.progress_mut().change(skip);
             }
         }
+        // Messages are read ahead, so a target that was read can still be in the middle of the backlog.
+        let is_ahead = rewound.waiting > 0 && !repeats_finished;
+        if is_ahead {
+            rewound.repeated = 0;
+        }
         let outcome = Event::Rewound(rewind.number, rewound);
         backlog.progress_mut().change(outcome);
-        let targets = rewind.before.iter();
+        let targets = rewind.before.iter().filter(|_| !is_ahead);
         let targets = targets.map(|(partition, before)| (*partition, before.end));
         self.move_back(rewind.number, origin, targets.collect(), backlog);
         rewound
