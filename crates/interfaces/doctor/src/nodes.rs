@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use flotilla_client::NodeDuty;
 use flotilla_client::admin::{ClusterDescription, ClusterSurvey, NodeDescription, NodeReport};
+use flotilla_types::internal_names::PREFIX;
 
 use crate::command::about;
 use crate::duration::roughly;
@@ -155,6 +156,8 @@ fn examine_disk(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
         ),
         "",
     );
+    // A retention would delete what the cluster still needs, such as scheduled messages that wait.
+    stored.retain(|topic, _| !topic.as_str().starts_with(PREFIX));
     if let Some((topic, bytes)) = stored
         .into_iter()
         .max_by_key(|(_, bytes)| *bytes)

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::place::Place;
 use super::questions::{REPLY_TIMEOUT_MS, ask};
-use super::service::{SEARCH_LEVEL, ScheduledService, require_search};
+use super::service::{SEARCH_LEVEL, ScheduledService};
 use crate::api::records::{ReadUntil, read_own};
 use crate::core::call::route;
 use crate::core::errors;
@@ -118,7 +118,13 @@ impl Storing<'_> {
         if let Some(response) = self.as_duplicate(stored.place, earlier).await? {
             return Ok(Some(response));
         }
-        require_search(node, "scheduling the id of a canceled message again").await?;
+        // Waiting for the level would outlast the attempt of a client, which would then report a timeout.
+        if node.state().format_level() < SEARCH_LEVEL {
+            return Err(errors::invalid(
+                "the message id belongs to a canceled message, and is in use for up to 10 minutes: use another id, or upgrade \
+                 the nodes of the earlier release",
+            ));
+        }
         let forget = ForgetMessageIdRequest {
             partition: first.place.partition.get(),
             offset: first.place.offset.get(),
