@@ -266,6 +266,7 @@ services! {
         fn cancel_matching_messages(v1::CancelMatchingMessagesRequest) -> v1::CancelMatchingMessagesResponse;
         fn list_failed_messages(v1::ListFailedMessagesRequest) -> v1::ListFailedMessagesResponse;
         fn redrive_failed_messages(v1::RedriveFailedMessagesRequest) -> v1::RedriveFailedMessagesResponse;
+        fn discard_failed_messages(v1::DiscardFailedMessagesRequest) -> v1::DiscardFailedMessagesResponse;
     }
 
     ScheduleLink in ScheduleLinkServer for Nodes, ScheduledService = |api| api.scheduled.clone() => {

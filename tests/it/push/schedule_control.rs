@@ -294,8 +294,19 @@ async fn teams_redrive_only_their_own_failed_messages() {
         ["1"]
     );
     assert_eq!(read(&root, &name("bank")).await, []);
-    assert_eq!(redrive("bank").await["published"], 1);
+
+    phase("a team discards and cancels only its own messages");
+    let id = failed("bank").await["messages"][0]["scheduled_id"].clone();
+    let discard = format!("/v1/scheduled/failed?scheduled_id={}", id.as_str().unwrap());
+    let cancel = "/v1/scheduled?topic=bank&all=true";
+    for (team, discarded, status) in [("shop", 0, 403), ("bank", 1, 200)] {
+        let response = ask(team, HttpRequest::new("DELETE", &discard)).await;
+        assert_eq!(response.json()["discarded"], discarded);
+        let response = ask(team, HttpRequest::new("DELETE", cancel)).await;
+        assert_eq!(response.status, status);
+    }
     assert_eq!(read(&root, &name("scheduled_errors")).await, []);
+    assert_eq!(admin.list_scheduled(None, 1).await.unwrap().waiting, 1);
 }
 
 async fn create_without_delay(client: &Client, topic: &TopicName) {

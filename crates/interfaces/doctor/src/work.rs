@@ -77,6 +77,12 @@ fn examine_dead_letters(findings: &mut Findings, letters: &DeadLetters<'_>) {
         kind => about(&format!("{kind} redrive"), name, ""),
     };
     finding.remedy("when these are removed, deliver them again", redrive);
+    if kind == "scheduled" {
+        finding.remedy(
+            "or discard them",
+            "flotilla scheduled discard --topic TOPIC",
+        );
+    }
 }
 
 fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDescription) {

@@ -116,8 +116,9 @@ pub use producer::{
 };
 pub use publish::{Publication, Published};
 pub use scheduled::{
-    CanceledMessages, FailedMessage, FailedPage, RedrivenMessages, ScheduleOutcome, Scheduled,
-    ScheduledFilter, ScheduledList, ScheduledMessage, WaitingMessage, WaitingPage, When,
+    CanceledMessages, DiscardedMessages, FailedMessage, FailedPage, RedrivenMessages,
+    ScheduleOutcome, Scheduled, ScheduledFilter, ScheduledList, ScheduledMessage, WaitingMessage,
+    WaitingPage, When,
 };
 pub use services::{
     Inbox, InboxMessage, InboxStatus, InstanceDescription, InstanceLease, NewInstance, Recipient,

@@ -109,9 +109,9 @@ pub(crate) const fn of(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::UnknownNode | ErrorCode::UnknownPartition => {
             Some("`cluster status` shows the nodes, `topic describe` the partitions of a topic")
         }
-        ErrorCode::UnknownScheduledMessage => {
-            Some("`scheduled list` shows the messages that are waiting")
-        }
+        ErrorCode::UnknownScheduledMessage => Some(
+            "`scheduled list` shows the messages that are waiting, and `scheduled failed` those that were refused",
+        ),
         ErrorCode::UnknownSchema => Some("`schema list TOPIC` shows the versions there are"),
         ErrorCode::InstanceExists | ErrorCode::UnknownInstance => {
             Some("`service info TYPE` shows the instances")

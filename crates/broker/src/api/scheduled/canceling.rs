@@ -12,7 +12,7 @@ use futures::future::try_join_all;
 use super::listing::Listing;
 use super::place::{Place, unknown};
 use super::questions::{REPLY_TIMEOUT_MS, ask};
-use super::service::ScheduledService;
+use super::service::{ScheduledService, require_search};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
 use crate::core::errors;
@@ -92,12 +92,15 @@ impl Call for v1::CancelMatchingMessagesRequest {
 
     fn validate(&self, _: &Node) -> Result<(), ApiError> {
         TopicName::parse(&self.topic)?;
-        if self.message_id.is_none() && self.key.is_none() {
-            return Err(errors::invalid(
-                "the request does not say which messages to cancel: give a message id or a key",
-            ));
+        match (self.all, self.message_id.is_some() || self.key.is_some()) {
+            (false, false) => Err(errors::invalid(
+                "the request does not say which messages to cancel: give a message id or a key, or set `all`",
+            )),
+            (true, true) => Err(errors::invalid(
+                "the request has `all` and also a message id or a key: remove one of them",
+            )),
+            _ => Ok(()),
         }
-        Ok(())
     }
 }
 
@@ -107,6 +110,7 @@ impl LocalCall for v1::CancelMatchingMessagesRequest {
         service: &ScheduledService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
+        require_search(&service.node, "canceling several scheduled messages").await?;
         let search = v1::ListScheduledMessagesRequest {
             topic: self.topic.clone(),
             limit: SCHEDULED_LIST_MAX,

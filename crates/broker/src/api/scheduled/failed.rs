@@ -1,4 +1,4 @@
-//! Lists and redrives the scheduled messages that their topics have refused.
+//! Lists, redrives and discards the scheduled messages that their topics have refused.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use super::place::{Place, invalid_page};
 use super::service::{ScheduledService, read_limit};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall, route};
+use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::limits::SCHEDULED_LIST_MAX;
@@ -26,6 +27,9 @@ const STEP_TIME: Duration = Duration::from_millis(1_500);
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// A page ends when its messages have this size.
 const PAGE_BYTES: usize = 2 << 20;
+
+/// Letters that leave the list: their timestamps by partition and offset.
+type Finished = BTreeMap<PartitionIndex, BTreeMap<u64, i64>>;
 
 /// A search for letters that were not redriven.
 struct Search<'a> {
@@ -184,12 +188,8 @@ impl Call for v1::RedriveFailedMessagesRequest {
     type Response = v1::RedriveFailedMessagesResponse;
     type Route = Local;
 
-    /// `Publish` on the topic of each message.
     fn access(&self) -> Access<'_> {
-        match topic_of(self.filter.as_ref()) {
-            Some(topic) => Access::Needs(AccessAction::Publish, Resource::Topic(topic)),
-            None => Access::PerItem,
-        }
+        access_to_publish(self.filter.as_ref())
     }
 
     fn audit(&self) -> Audit {
@@ -212,25 +212,91 @@ impl LocalCall for v1::RedriveFailedMessagesRequest {
         service: &ScheduledService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
-        let node = &service.node;
-        if topic_of(self.filter.as_ref()).is_none() {
-            node.require_some_rule(&origin)?;
-        }
-        let search = Search {
-            node,
-            filter: &self.filter.unwrap_or_default(),
-            is_allowed: &|topic| {
-                node.may(
-                    origin.caller(),
-                    AccessAction::Publish,
-                    Resource::Topic(topic),
-                )
-            },
-            limit: SCHEDULED_LIST_MAX,
-        };
-        let page = search.page(&self.page).await?;
+        let page = find_publishable(&service.node, &origin, self.filter, &self.page).await?;
         Box::pin(redrive(service, page, &origin)).await
     }
+}
+
+impl Call for v1::DiscardFailedMessagesRequest {
+    type Service = ScheduledService;
+    type Response = v1::DiscardFailedMessagesResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        access_to_publish(self.filter.as_ref())
+    }
+
+    fn audit(&self) -> Audit {
+        let resource = topic_of(self.filter.as_ref()).map_or(Resource::Cluster, Resource::Topic);
+        Audit::Entry(Change::new("DiscardFailedMessages", resource))
+    }
+
+    fn amend_audit(change: Change, response: &Self::Response) -> Option<Change> {
+        (response.discarded > 0).then(|| change.with("discarded", response.discarded))
+    }
+
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        let filter = self.filter.as_ref();
+        if topic_of(filter).is_none() && filter.is_none_or(|filter| filter.scheduled_id.is_none()) {
+            return Err(errors::invalid(
+                "the request does not say which messages to discard: give a topic or a scheduled id",
+            ));
+        }
+        check_topic(filter)
+    }
+}
+
+impl LocalCall for v1::DiscardFailedMessagesRequest {
+    async fn handle(
+        self,
+        service: &ScheduledService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let page = find_publishable(&service.node, &origin, self.filter, &self.page).await?;
+        let mut discarded = Finished::new();
+        for Letter { place, message, .. } in &page.letters {
+            let letters = discarded.entry(place.partition).or_default();
+            letters.insert(place.offset.get(), message.failed_ms);
+        }
+        Box::pin(finish(service, discarded)).await?;
+        Ok(v1::DiscardFailedMessagesResponse {
+            discarded: page.letters.len() as u32,
+            next_page: page.next.map(Place::id).unwrap_or_default(),
+        })
+    }
+}
+
+/// `Publish` on the topic of each message.
+fn access_to_publish(filter: Option<&v1::FailedMessageFilter>) -> Access<'_> {
+    match topic_of(filter) {
+        Some(topic) => Access::Needs(AccessAction::Publish, Resource::Topic(topic)),
+        None => Access::PerItem,
+    }
+}
+
+/// The next matching letters of the topics that the caller may publish to.
+async fn find_publishable(
+    node: &Arc<Node>,
+    origin: &Origin,
+    filter: Option<v1::FailedMessageFilter>,
+    token: &str,
+) -> Result<Page, ApiError> {
+    if topic_of(filter.as_ref()).is_none() {
+        node.require_some_rule(origin)?;
+    }
+    let search = Search {
+        node,
+        filter: &filter.unwrap_or_default(),
+        is_allowed: &|topic| {
+            node.may(
+                origin.caller(),
+                AccessAction::Publish,
+                Resource::Topic(topic),
+            )
+        },
+        limit: SCHEDULED_LIST_MAX,
+    };
+    search.page(token).await
 }
 
 /// Publishes the letters one after the other, so that they keep their order.
@@ -240,7 +306,7 @@ async fn redrive(
     origin: &Origin,
 ) -> Result<v1::RedriveFailedMessagesResponse, ApiError> {
     let mut response = v1::RedriveFailedMessagesResponse::default();
-    let mut published: BTreeMap<PartitionIndex, BTreeMap<u64, i64>> = BTreeMap::new();
+    let mut published = Finished::new();
     let ends_at = Instant::now() + STEP_TIME;
     for (nth, letter) in page.letters.into_iter().enumerate() {
         let (place, failed_ms) = (letter.place, letter.message.failed_ms);
@@ -268,36 +334,28 @@ async fn redrive(
             }
         }
     }
-    for (partition, timestamps_ms) in published {
-        finish(service, partition, timestamps_ms).await?;
-    }
-    response.next_page = page.next.map(Place::id).unwrap_or_default();
-    Ok(response)
-}
-
-async fn finish(
-    service: &ScheduledService,
-    partition: PartitionIndex,
-    timestamps_ms: BTreeMap<u64, i64>,
-) -> Result<(), ApiError> {
-    let redriven = RedrivenLetters {
-        partition: partition.get(),
-        timestamps_ms,
-    };
-    letters::note_redriven(service, &redriven).await.map_err(|error| {
+    finish(service, published).await.map_err(|error| {
         let message = format!(
             "messages were published, but are still listed as failed ({error}): repeat the redrive within the \
              deduplication window of their topics"
         );
         ApiError::new(ErrorCode::ResultUnknown, message)
     })?;
-    let deleted = timeout(
-        READ_TIMEOUT,
-        letters::delete_redriven(&service.node, partition),
-    )
-    .await;
-    if !matches!(deleted, Ok(Ok(()))) {
-        tracing::warn!(%partition, "cannot delete redriven letters of scheduled messages: they count until the next redrive");
+    response.next_page = page.next.map(Place::id).unwrap_or_default();
+    Ok(response)
+}
+
+async fn finish(service: &ScheduledService, finished: Finished) -> Result<(), ApiError> {
+    for (partition, timestamps_ms) in finished {
+        let redriven = RedrivenLetters {
+            partition: partition.get(),
+            timestamps_ms,
+        };
+        letters::note_redriven(service, &redriven).await?;
+        let deleting = letters::delete_redriven(&service.node, partition);
+        if !matches!(timeout(READ_TIMEOUT, deleting).await, Ok(Ok(()))) {
+            tracing::warn!(%partition, "cannot delete redriven letters of scheduled messages: they count until the next redrive");
+        }
     }
     Ok(())
 }

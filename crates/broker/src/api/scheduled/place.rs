@@ -41,7 +41,7 @@ pub(super) fn invalid_page() -> ApiError {
 
 pub(super) fn unknown(id: &str) -> ApiError {
     let message = format!(
-        "there is no waiting message {id}: it was already published or canceled, or the id is wrong"
+        "there is no waiting message {id}: it was already published or canceled, it has failed, or the id is wrong"
     );
     ApiError::new(ErrorCode::UnknownScheduledMessage, message)
 }

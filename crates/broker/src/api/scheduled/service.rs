@@ -103,11 +103,13 @@ impl ScheduledService {
         request: v1::ListScheduledMessagesRequest,
         origin: &Origin,
     ) -> Result<v1::ListScheduledMessagesResponse, ApiError> {
-        if !request.topic.is_empty() {
-            let topic = TopicName::parse(&request.topic)?;
+        let topic = Some(request.topic.as_str()).filter(|topic| !topic.is_empty());
+        let topic = topic.map(TopicName::parse).transpose()?;
+        let mut page = Listing::new(self, origin, request).await?.page().await?;
+        // Messages can wait for a topic that was deleted.
+        if let Some(topic) = topic.filter(|_| page.waiting == 0) {
             self.node.locate(&topic, PartitionIndex::new(0)).await?;
         }
-        let mut page = Listing::new(self, origin, request).await?.page().await?;
         labels::add(&self.node, origin, &mut page.messages).await?;
         let last = page.messages.last().filter(|_| page.has_more);
         Ok(v1::ListScheduledMessagesResponse {

@@ -112,7 +112,7 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(publish::publish))
         .routes(routes!(scheduled::schedule))
         .routes(routes!(scheduled::list, scheduled::cancel_matching))
-        .routes(routes!(scheduled::list_failed))
+        .routes(routes!(scheduled::list_failed, scheduled::discard))
         .routes(routes!(scheduled::redrive))
         .routes(routes!(scheduled::cancel))
         .routes(routes!(fetch::fetch, publish_many::publish_many))

@@ -1,4 +1,4 @@
-//! `POST /scheduled/{topic}` and `/v1/scheduled`: publish later, list, cancel and redrive.
+//! `POST /scheduled/{topic}` and `/v1/scheduled`: publish later, list, cancel, redrive and discard.
 
 use axum::Json;
 use axum::body::Body;
@@ -56,6 +56,34 @@ pub(crate) struct CancelQuery {
     message_id: Option<String>,
     /// Cancel the messages with this key.
     key: Option<String>,
+    /// Cancel all messages of the topic, instead of those with a message id or key.
+    all: Option<bool>,
+}
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DiscardQuery {
+    /// Discard only messages of this topic. This or `scheduled_id` is required.
+    topic: Option<String>,
+    /// Discard only messages with this message id.
+    message_id: Option<String>,
+    /// Discard only messages with this key.
+    key: Option<String>,
+    /// Discard only this message.
+    scheduled_id: Option<String>,
+    /// `next_page` of the previous response.
+    page: Option<String>,
+}
+
+/// The number of failed scheduled messages that were discarded.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct DiscardedScheduledBody {
+    #[schema(minimum = 0)]
+    discarded: u64,
+    /// Present if more messages may match: repeat the request with this value of `page`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_page: Option<String>,
 }
 
 /// The scheduled messages that were canceled.
@@ -205,7 +233,7 @@ pub(crate) async fn cancel(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Cancel scheduled messages by message id or key.
+/// Cancel scheduled messages of a topic: all, or by message id or key.
 ///
 /// One request cancels up to 1,000 messages.
 #[utoipa::path(
@@ -224,12 +252,16 @@ pub(crate) async fn cancel_matching(
     Caller(caller): Caller,
     InQuery(query): InQuery<CancelQuery>,
 ) -> Result<Json<CanceledScheduledBody>, Problem> {
-    let filter = filter(Some(query.topic), query.message_id, query.key)?;
-    let canceled = caller
-        .client
-        .admin()
-        .cancel_matching_scheduled(&filter)
-        .await?;
+    let (admin, topic) = (caller.client.admin(), topic_name(&query.topic)?);
+    let canceled = if query.all != Some(true) {
+        let filter = filter(Some(query.topic), query.message_id, query.key)?;
+        admin.cancel_matching_scheduled(&filter).await?
+    } else if query.message_id.is_none() && query.key.is_none() {
+        admin.cancel_all_scheduled(&topic).await?
+    } else {
+        let detail = "the request has `all` and also a message id or a key: remove one of them";
+        return Err(Problem::invalid(detail));
+    };
     Ok(Json(CanceledScheduledBody {
         canceled: canceled.scheduled_ids,
         has_more: canceled.has_more,
@@ -298,6 +330,35 @@ pub(crate) async fn redrive(
         .redrive_scheduled(&filter, id, page)
         .await?;
     Ok(Json(RedrivenScheduledBody::from(&redriven)))
+}
+
+/// Discard failed scheduled messages.
+///
+/// They leave the list of failed messages, and cannot be redriven any more.
+#[utoipa::path(
+    delete,
+    operation_id = "discard_failed_scheduled",
+    path = "/v1/scheduled/failed",
+    tag = "scheduled",
+    params(DiscardQuery),
+    responses(
+        (status = 200, description = "How many messages were discarded", body = DiscardedScheduledBody),
+        (status = "default", description = "Error",
+            body = ProblemBody, content_type = "application/problem+json"),
+    ),
+)]
+pub(crate) async fn discard(
+    Caller(caller): Caller,
+    InQuery(query): InQuery<DiscardQuery>,
+) -> Result<Json<DiscardedScheduledBody>, Problem> {
+    let filter = filter(query.topic, query.message_id, query.key)?;
+    let (id, page) = (query.scheduled_id.as_deref(), query.page.as_deref());
+    let admin = caller.client.admin();
+    let outcome = admin.discard_failed_scheduled(&filter, id, page).await?;
+    Ok(Json(DiscardedScheduledBody {
+        discarded: outcome.discarded,
+        next_page: outcome.next_page,
+    }))
 }
 
 fn filter(

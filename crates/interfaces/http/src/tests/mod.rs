@@ -155,6 +155,7 @@ const OPERATIONS: &[&str] = &[
     "delete /v1/groups/{group}",
     "delete /v1/quotas/{principal}",
     "delete /v1/scheduled",
+    "delete /v1/scheduled/failed",
     "delete /v1/scheduled/{scheduled_id}",
     "delete /v1/subscriptions/{name}",
     "delete /v1/subscriptions/{name}/redrive",

@@ -47,6 +47,15 @@ pub struct RedrivenMessages {
     pub next_page: Option<String>,
 }
 
+/// The result of [`Admin::discard_failed_scheduled`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DiscardedMessages {
+    pub discarded: u64,
+    /// Present if more messages may match: repeat the call with this page.
+    pub next_page: Option<String>,
+}
+
 impl Admin {
     /// Lists the failed messages that match and were not redriven, at most `limit`, up to 1,000. `page` is `next_page` of the
     /// previous result.
@@ -103,6 +112,32 @@ impl Admin {
             refused: redriven.refused.into(),
             reason: unless_empty(redriven.reason),
             next_page: unless_empty(redriven.next_page),
+        })
+    }
+
+    /// Like [`Admin::redrive_scheduled`], but the messages are not published. It needs a topic or a scheduled id.
+    pub async fn discard_failed_scheduled(
+        &self,
+        filter: &ScheduledFilter,
+        scheduled_id: Option<&str>,
+        page: Option<&str>,
+    ) -> Result<DiscardedMessages, ClientError> {
+        let request = v1::DiscardFailedMessagesRequest {
+            filter: Some(write_filter(filter, scheduled_id)),
+            page: page.unwrap_or_default().to_owned(),
+        };
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
+            async move {
+                scheduled_client(channel)
+                    .discard_failed_messages(request)
+                    .await
+            }
+        };
+        let response = self.core().call(Repeat::IfDefinite, send).await?;
+        Ok(DiscardedMessages {
+            discarded: response.discarded.into(),
+            next_page: unless_empty(response.next_page),
         })
     }
 }

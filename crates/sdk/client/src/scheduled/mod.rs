@@ -14,7 +14,7 @@ use crate::core::{Core, Repeat, within};
 use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{Admin, ApiError, ClientError, NodeChannel, Publication};
 
-pub use failed::{FailedMessage, FailedPage, RedrivenMessages};
+pub use failed::{DiscardedMessages, FailedMessage, FailedPage, RedrivenMessages};
 pub use search::{CanceledMessages, ScheduledFilter, WaitingMessage, WaitingPage};
 
 /// A message that is published later.

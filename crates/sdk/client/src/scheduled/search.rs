@@ -126,6 +126,24 @@ impl Admin {
         &self,
         filter: &ScheduledFilter,
     ) -> Result<CanceledMessages, ClientError> {
+        self.cancel_selected(filter, false).await
+    }
+
+    /// Cancels up to 1,000 waiting messages of a topic, which may be deleted. Fails with `UNKNOWN_SCHEDULED_MESSAGE` if no
+    /// message waits.
+    pub async fn cancel_all_scheduled(
+        &self,
+        topic: &TopicName,
+    ) -> Result<CanceledMessages, ClientError> {
+        let filter = ScheduledFilter::of_topic(topic.clone());
+        self.cancel_selected(&filter, true).await
+    }
+
+    async fn cancel_selected(
+        &self,
+        filter: &ScheduledFilter,
+        all: bool,
+    ) -> Result<CanceledMessages, ClientError> {
         if filter.topic.is_none() {
             return Err(ClientError::invalid(
                 "messages are canceled by message id or key within one topic: name the topic",
@@ -135,6 +153,7 @@ impl Admin {
             topic: filter.topic_text(),
             message_id: filter.message_id.clone(),
             key: filter.key.clone(),
+            all,
         };
         let send = |channel, timeout| {
             let request = within(timeout, request.clone());

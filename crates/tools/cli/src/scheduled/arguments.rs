@@ -21,7 +21,7 @@ pub enum ScheduledCommand {
     List(ListArgs),
     /// Cancel messages that are waiting
     ///
-    /// Name them by their ids, or with --topic and --message-id or --key. The message id of a canceled message can be used
+    /// Name them by their ids, or with --topic and --message-id, --key or --all. The message id of a canceled message can be used
     /// again immediately.
     Cancel(CancelArgs),
     /// List messages that their topics have refused, the oldest first
@@ -33,6 +33,11 @@ pub enum ScheduledCommand {
     /// Without arguments, this publishes all failed messages of the topics that you may publish to. Messages that are refused
     /// again stay in the list of failed messages.
     Redrive(RedriveArgs),
+    /// Remove messages that their topics have refused, without publishing them
+    ///
+    /// Name a message by its id, or select the messages of a topic with --topic.
+    #[command(group(ArgGroup::new("selection").args(["id", "topic"]).multiple(true).required(true)))]
+    Discard(RedriveArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -88,15 +93,18 @@ pub struct ListArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-#[command(group(ArgGroup::new("labels").args(["message_id", "key"]).multiple(true).requires("topic")))]
+#[command(group(ArgGroup::new("labels").args(["message_id", "key", "all"]).multiple(true).requires("topic")))]
 pub struct CancelArgs {
     /// Ids of the messages, as `list` shows them
     #[arg(
         value_name = "ID",
-        required_unless_present_any = ["message_id", "key"],
-        conflicts_with_all = ["topic", "message_id", "key"]
+        required_unless_present_any = ["message_id", "key", "all"],
+        conflicts_with_all = ["topic", "message_id", "key", "all"]
     )]
     pub(super) ids: Vec<String>,
+    /// All messages of the topic, which may be deleted
+    #[arg(long, conflicts_with_all = ["message_id", "key"])]
+    pub(super) all: bool,
     #[command(flatten)]
     pub(super) filter: FilterArgs,
 }

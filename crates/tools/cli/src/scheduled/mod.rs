@@ -1,4 +1,4 @@
-//! `scheduled`: publish, list, cancel, failed, redrive.
+//! `scheduled`: publish, list, cancel, failed, redrive, discard.
 
 mod arguments;
 mod render;
@@ -40,6 +40,7 @@ pub(crate) async fn run(
         ScheduledCommand::Cancel(args) => run.cancel(args).await,
         ScheduledCommand::Failed(args) => run.failed(args).await,
         ScheduledCommand::Redrive(args) => run.redrive(args).await,
+        ScheduledCommand::Discard(args) => run.discard(args).await,
     }
 }
 
@@ -106,7 +107,7 @@ impl Run<'_> {
     async fn cancel(self, args: CancelArgs) -> Result<Exit, CommandError> {
         let mut canceled = Vec::new();
         let outcome = match args.ids.is_empty() {
-            true => cancel_matching(&self.client, &args.filter.into(), &mut canceled).await,
+            true => cancel_matching(&self.client, args, &mut canceled).await,
             false => cancel_each(&self.client, args.ids, &mut canceled).await,
         };
         if !canceled.is_empty() {
@@ -142,6 +143,31 @@ impl Run<'_> {
             _ => Exit::Partial,
         })
     }
+
+    async fn discard(self, args: RedriveArgs) -> Result<Exit, CommandError> {
+        let (admin, filter) = (self.client.admin(), ScheduledFilter::from(args.filter));
+        let (mut count, mut page) = (0, None::<String>);
+        loop {
+            let next = admin
+                .discard_failed_scheduled(&filter, args.id.as_deref(), page.as_deref())
+                .await;
+            if next.is_err() && count > 0 {
+                render::discarded(count, self.format, self.output)?;
+            }
+            let next = next.map_err(CommandError::cluster("discard scheduled messages"))?;
+            count += next.discarded;
+            page = next.next_page;
+            if page.is_none() {
+                break;
+            }
+        }
+        render::discarded(count, self.format, self.output)?;
+        let names_a_message = args.id.is_some() || filter.message_id.is_some();
+        Ok(match count {
+            0 if names_a_message => Exit::NotFound,
+            _ => Exit::Done,
+        })
+    }
 }
 
 async fn cancel_each(
@@ -160,11 +186,16 @@ async fn cancel_each(
 
 async fn cancel_matching(
     client: &Client,
-    filter: &ScheduledFilter,
+    args: CancelArgs,
     canceled: &mut Vec<String>,
 ) -> Result<(), CommandError> {
+    let (admin, filter) = (client.admin(), ScheduledFilter::from(args.filter));
     loop {
-        let next = match client.admin().cancel_matching_scheduled(filter).await {
+        let next = match &filter.topic {
+            Some(topic) if args.all => admin.cancel_all_scheduled(topic).await,
+            _ => admin.cancel_matching_scheduled(&filter).await,
+        };
+        let next = match next {
             // The remaining messages were published in the meantime.
             Err(error)
                 if error.code() == ErrorCode::UnknownScheduledMessage && !canceled.is_empty() =>

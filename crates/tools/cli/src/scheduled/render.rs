@@ -92,7 +92,8 @@ pub(super) fn scheduled(
     output.line(table)?;
     if scheduled.duplicate {
         output.note(
-            "this is an earlier message with the same message id, and nothing was stored: to change it, cancel it first",
+            "this is an earlier message with the same message id, and nothing was stored: if it still waits, cancel it first; \
+             if it is already due, use another id, because this one stays in use for up to 10 minutes",
         );
     }
     Ok(())
@@ -129,6 +130,18 @@ pub(super) fn redriven(
         output.note(format!("the first one was refused with: {reason}"));
     }
     Ok(())
+}
+
+pub(super) fn discarded(
+    count: u64,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    match (format, count) {
+        (OutputFormat::Json, _) => output.json(&serde_json::json!({ "discarded": count })),
+        (OutputFormat::Table, 0) => output.line("no failed message matches"),
+        (OutputFormat::Table, _) => output.line(format!("{count} discarded")),
+    }
 }
 
 fn row(message: &ScheduledMessage) -> [String; 3] {

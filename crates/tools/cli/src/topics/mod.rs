@@ -5,6 +5,7 @@ mod new_topic;
 mod render;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use flotilla_client::admin::ReplicaGoal;
 use flotilla_client::{
@@ -21,6 +22,9 @@ use crate::{Exit, Output, cluster, factor_warning, later_settings};
 use arguments::{AlterArgs, Before, DeleteArgs, DeleteRecordsArgs, DescribeArgs};
 
 pub(crate) use arguments::TopicCommand;
+
+/// Timeout to count the scheduled messages of a topic that is about to be deleted.
+const SCHEDULED_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn run(command: TopicCommand, context: Context<'_>) -> Result<Exit, CommandError> {
     let Context {
@@ -259,11 +263,23 @@ async fn delete(
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
     let name: TopicName = args.name;
+    // The topic can be deleted even if the scheduler does not respond.
+    let listing = Box::pin(admin.list_scheduled(Some(&name), 1));
+    let listed = tokio::time::timeout(SCHEDULED_TIMEOUT, listing).await;
     let deleted = admin.delete_topic(&name).await;
     deleted.map_err(CommandError::cluster(format!("delete topic {name}")))?;
     match format {
         OutputFormat::Table => output.line(format_args!("deleted topic {name}"))?,
         OutputFormat::Json => output.json(&serde_json::json!({ "deleted": name.as_str() }))?,
+    }
+    if let Ok(Ok(listed)) = listed
+        && listed.waiting > 0
+    {
+        output.note(format!(
+            "scheduled messages still wait for it ({}), and a new topic of this name would get them: remove them with \
+             `scheduled cancel --topic {name} --all`",
+            listed.waiting
+        ));
     }
     Ok(Exit::Done)
 }

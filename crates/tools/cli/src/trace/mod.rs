@@ -104,7 +104,7 @@ fn not_found(args: &TraceArgs, searched: &Searched) -> String {
         text = format!("{text}\n{}", not_searched(searched));
     }
     format!(
-        "{text}\nhint: --since 7d searches further back; `scheduled list` shows messages that are not published yet"
+        "{text}\nhint: --since 7d searches further back; `scheduled list` and `scheduled failed` show messages that are not published yet"
     )
 }
 
