@@ -72,14 +72,14 @@ func TestReceiveFromRealNode(t *testing.T) {
 		}
 	}
 
-	// A redrive waits until the dead letter was delivered again.
+	// A redrive waits until the dead letter was delivered again, and reports that it has failed once more.
 	deadline := time.Now().Add(30 * time.Second)
 	for !strings.Contains(n.run(t, "consume", "billing_errors", "--from", "start", "-o", "json"), "no such customer") {
 		if time.Now().After(deadline) {
 			t.Fatal("the invalid message is not in the dead-letter topic")
 		}
 	}
-	n.run(t, "subscription", "redrive", "billing", "--max-messages=10")
+	n.runWithExit(t, 1, "subscription", "redrive", "billing", "--max-messages=10")
 	next(handled{"invalid", "invalid", 1})
 
 	// Messages that were handled are acknowledged without the function.

@@ -104,6 +104,11 @@ func (n *node) stop() {
 // run returns what a command of the binary prints.
 func (n *node) run(t *testing.T, arguments ...string) string {
 	t.Helper()
+	return n.runWithExit(t, 0, arguments...)
+}
+
+func (n *node) runWithExit(t *testing.T, exit int, arguments ...string) string {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	command := exec.CommandContext(ctx, n.binary, arguments...)
@@ -111,7 +116,7 @@ func (n *node) run(t *testing.T, arguments ...string) string {
 	var errorText strings.Builder
 	command.Stderr = &errorText
 	output, err := command.Output()
-	if err != nil {
+	if command.ProcessState.ExitCode() != exit {
 		log, _ := os.ReadFile(filepath.Join(n.dir, "log"))
 		t.Fatalf("flotilla %s: %v: %s\nlog of the node: %s", strings.Join(arguments, " "), err, errorText.String(), log)
 	}
