@@ -152,7 +152,17 @@ async fn with_options(
     let parsed = parsed.map_err(|error| CommandError::usage(error.to_string()))?;
     if is_interactive {
         // The user has not seen the URL.
-        prompt.note(format_args!("database: {:?}", parsed.settings.database));
+        let database = &parsed.settings.database;
+        let hosts = database.hosts.iter();
+        let hosts: Vec<_> = hosts
+            .map(|host| format!("{}, port {}", host.name, host.port))
+            .collect();
+        prompt.note(format_args!(
+            "database {} at {}, as user {}",
+            database.name,
+            hosts.join(" or "),
+            database.user
+        ));
     }
     Ok(properties)
 }
