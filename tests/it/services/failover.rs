@@ -221,11 +221,18 @@ async fn only_the_registration_removes_an_instance(cluster: &Cluster, client: &C
         .id(id("10.0.0.7:9000"))
         .lease_duration(10 * TIMEOUT);
     "right".clone_into(&mut instance.lease.registration_id);
-    registry.acquire_lease(&instance, None).await.unwrap();
+    registry.acquire_lease(&instance, Some("")).await.unwrap();
+    let found = registry.get(&kind("mail"), "").await.unwrap();
+    let cause = found.instances[0].error.as_deref().unwrap();
+    assert!(cause.contains("empty error"), "{cause}");
     let http = cluster.nodes()[0].http_address();
-    for (registration, status, left) in [("wrong", 409, 1), ("right", 204, 0), ("right", 204, 0)] {
-        let path =
-            format!("/broker/services/mail/instances/10.0.0.7:9000?registration_id={registration}");
+    for (query, status, left) in [
+        ("", 400, 1),
+        ("?registration_id=wrong", 409, 1),
+        ("?registration_id=right", 204, 0),
+        ("?registration_id=right", 204, 0),
+    ] {
+        let path = format!("/broker/services/mail/instances/10.0.0.7:9000{query}");
         let response = ask(&http, &HttpRequest::new("DELETE", path)).await.unwrap();
         let found = registry.get(&kind("mail"), "").await.unwrap();
         assert_eq!((response.status, found.instances.len()), (status, left));

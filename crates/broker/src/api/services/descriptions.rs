@@ -88,9 +88,15 @@ pub(super) fn read_description(
     })
 }
 
-/// A long error must not end the lease.
+/// A long error must not end the lease. An empty one is still an error, because some exceptions have no message.
 pub(super) fn read_error(error: Option<String>) -> Option<String> {
-    error.map(|error| cut(error, INSTANCE_ERROR_BYTES_MAX))
+    error.map(|error| {
+        if error.is_empty() {
+            "it reports an empty error: a healthy instance leaves out the field `error`".to_owned()
+        } else {
+            cut(error, INSTANCE_ERROR_BYTES_MAX)
+        }
+    })
 }
 
 pub(super) fn cut(mut text: String, bytes_max: usize) -> String {

@@ -50,6 +50,8 @@ pub(crate) struct VersionQuery {
 #[serde(deny_unknown_fields)]
 pub(crate) struct RegistrationQuery {
     /// From the response to the registration.
+    #[serde(default)]
+    #[param(required = true)]
     registration_id: String,
 }
 
@@ -279,6 +281,12 @@ pub(crate) async fn deregister(
     InQuery(query): InQuery<RegistrationQuery>,
 ) -> Result<StatusCode, Problem> {
     let lease = lease(&service, &id, query.registration_id)?;
+    if lease.registration_id.is_empty() {
+        return Err(Problem::invalid(format!(
+            "instance {id} of service {service} is not removed without the parameter registration_id: use the one from its \
+             registration, or stop its process, after which its lease ends"
+        )));
+    }
     caller.client.services().release_lease(&lease).await?;
     Ok(StatusCode::NO_CONTENT)
 }
