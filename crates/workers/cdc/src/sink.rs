@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::{Bytes, BytesMut};
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::admin::NewTopic;
 use flotilla_client::{ErrorCode, Header, PartitionIndex, ProducerRecord, Timestamp, TopicName};
@@ -16,6 +17,8 @@ use crate::queue::Group;
 
 /// Size of a record apart from its key, value and headers.
 const RECORD_OVERHEAD_BYTES: usize = 64;
+/// Larger keys and values cost more to copy than to allocate.
+const PACKED_BYTES_MAX: usize = 4 << 10;
 
 pub(crate) struct Sink {
     lanes: Lanes,
@@ -118,10 +121,27 @@ impl Sink {
             }
         }
         let count = groups.len() as u64;
-        for (place, group) in groups {
+        for (place, mut group) in groups {
+            if group.records.len() > 1 {
+                pack(&mut group.records);
+            }
             self.lanes.send(place, group);
         }
         count
+    }
+}
+
+/// Moves the small keys and values into one buffer. The allocator is slow with many blocks that another thread frees.
+fn pack(records: &mut [ProducerRecord]) {
+    let parts = records
+        .iter_mut()
+        .flat_map(|record| [&mut record.key, &mut record.value]);
+    let is_small = |part: &&mut Bytes| part.len() <= PACKED_BYTES_MAX;
+    let parts: Vec<_> = parts.flatten().filter(is_small).collect();
+    let mut buffer = BytesMut::with_capacity(parts.iter().map(|part| part.len()).sum());
+    for part in parts {
+        buffer.extend_from_slice(part);
+        *part = buffer.split().freeze();
     }
 }
 
