@@ -87,8 +87,10 @@ async fn outage_makes_few_dead_letters() {
     let client = cluster.client().await;
     let endpoint = Endpoint::start(|_| Reply::Status(500)).await;
     let topic = subscribe(&client, "outage", &endpoint).await;
-    // This is the outage.
+    let down_at = Instant::now();
+    // This is the outage. It lasts longer if publishing does.
     tokio::join!(publish_steadily(&client, &topic), sleep(duration));
+    let duration = down_at.elapsed();
     let state = describe(&client, "outage").await.state.unwrap();
     assert_eq!(state.phase, SubscriptionPhase::BreakerOpen, "{state:?}");
     let (requests, back_at) = (endpoint.received_count(), Instant::now());
@@ -100,7 +102,7 @@ async fn outage_makes_few_dead_letters() {
     let letters = read(&client, &name("outage_errors")).await.len();
     let delivered = endpoint.accepted().len();
     phase(format_args!(
-        "500 for {duration:?}: {requests} requests, {letters} dead letters, {delivered} of {COUNT} delivered within {:.0?} afterwards",
+        "500 for {duration:.0?}: {requests} requests, {letters} dead letters, {delivered} of {COUNT} delivered within {:.0?} afterwards",
         back_at.elapsed()
     ));
     assert_eq!(delivered + letters, COUNT);

@@ -28,6 +28,9 @@ pub(crate) struct Throttle {
     quiet_until: Option<Timestamp>,
     /// End of the latest failed attempt, in milliseconds since 1970.
     failed_ms: Option<i64>,
+    /// Messages that arrived per second during the latest outage. `Recovery` forgets that with the first accepted message,
+    /// but the outage may be confirmed by a later one.
+    outage_arrivals: Option<f64>,
 }
 
 /// The consequences of an attempt.
@@ -82,6 +85,7 @@ impl Throttle {
             outage: Outage::new(outage_after, known.accepted_ms, known.down_since_ms),
             quiet_until: known.quiet_until_ms.map(Timestamp::from_millis),
             failed_ms: None,
+            outage_arrivals: None,
         }
     }
 
@@ -192,6 +196,9 @@ impl Throttle {
         clock: Timestamp,
     ) -> Judgement {
         let (now, now_ms) = (Instant::now(), clock.as_millis());
+        if self.outage.down_since_ms().is_some() {
+            self.outage_arrivals = self.window.recovery.arrivals();
+        }
         let is_sent = ended.health != Health::Unreachable;
         // A message can make its endpoint hang or crash. That must not suspend the requests for other messages.
         let is_own_fault = ended.health == Health::Unavailable
@@ -207,6 +214,9 @@ impl Throttle {
                 if let Some(since_ms) = acceptance.confirms_since_ms {
                     let since = now.checked_sub(between(since_ms, now_ms));
                     self.window.recovery.on_return(since, now);
+                    if let Some(rate) = self.outage_arrivals.take() {
+                        self.window.recovery.note_arrivals(rate);
+                    }
                 }
             }
             Verdict::DeadLetter => judgement.counts = true,

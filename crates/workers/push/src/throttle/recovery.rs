@@ -169,6 +169,13 @@ impl Recovery {
         }
     }
 
+    /// This many messages per second have arrived during the outage to which the limit belongs.
+    pub(super) fn note_arrivals(&mut self, rate: f64) {
+        if let Some(limit) = &mut self.limit {
+            limit.arrivals = Some(limit.arrivals.unwrap_or_default().max(rate));
+        }
+    }
+
     /// Ends the limit when hardly any messages wait, or when it has expired.
     /// `arrived` is the number of messages so far, from any start.
     pub(crate) fn note_lag(&mut self, messages: u64, arrived: u64, now: Instant) {
@@ -229,7 +236,7 @@ impl Recovery {
     }
 
     /// Messages that arrived per second during the outage, if it has been measured for long enough.
-    fn arrivals(&self) -> Option<f64> {
+    pub(super) fn arrivals(&self) -> Option<f64> {
         let (before, latest) = (self.before?, self.latest?);
         let duration = latest.at.duration_since(before.at);
         let count = latest.count - before.count;
