@@ -33,6 +33,10 @@ export interface components {
             /** Format: int32 */
             status?: number | null;
         };
+        CanceledScheduledBody: {
+            canceled: string[];
+            has_more: boolean;
+        };
         CaptureTraceBody: {
             connectors: string[];
             lsn?: string | null;
@@ -145,6 +149,11 @@ export interface components {
         DiagnosisBody: {
             findings: components["schemas"]["FindingBody"][];
         };
+        DiscardedScheduledBody: {
+            /** Format: int64 */
+            discarded: number;
+            next_page?: string | null;
+        };
         DutyChangeBody: {
             after: string;
             before: string;
@@ -168,6 +177,22 @@ export interface components {
             /** Format: int32 */
             before: number;
             topic: string;
+        };
+        FailedScheduledBody: {
+            failed?: string | null;
+            headers: components["schemas"]["ScheduledHeaderBody"][];
+            key?: string | null;
+            key_base64?: string | null;
+            message_id?: string | null;
+            reason: string;
+            scheduled_id: string;
+            topic: string;
+            value?: string | null;
+            value_base64?: string | null;
+        };
+        FailedScheduledListBody: {
+            messages: components["schemas"]["FailedScheduledBody"][];
+            next_page?: string | null;
         };
         FetchedBody: {
             /** Format: int64 */
@@ -579,6 +604,36 @@ export interface components {
             /** Format: int32 */
             rate?: number | null;
         };
+        RedriveOutcomeBody: {
+            canceled: boolean;
+            /** Format: int64 */
+            delivered: number;
+            /** Format: int64 */
+            dropped: number;
+            /** Format: int64 */
+            failed: number;
+            /** Format: int64 */
+            held: number;
+            /** Format: int64 */
+            remaining: number;
+            /** Format: int64 */
+            total: number;
+        };
+        RedriveScheduledBody: {
+            key?: string | null;
+            message_id?: string | null;
+            page?: string | null;
+            scheduled_id?: string | null;
+            topic?: string | null;
+        };
+        RedrivenScheduledBody: {
+            next_page?: string | null;
+            /** Format: int64 */
+            published: number;
+            reason?: string | null;
+            /** Format: int64 */
+            refused: number;
+        };
         RegisteredBody: {
             created: boolean;
             /** Format: int32 */
@@ -609,6 +664,12 @@ export interface components {
             /** Format: int32 */
             replication_factor: number;
         };
+        RequestOutcomeBody: {
+            redrive?: components["schemas"]["RedriveOutcomeBody"] | null;
+            /** Format: int64 */
+            request: number;
+            rewind?: components["schemas"]["RewindOutcomeBody"] | null;
+        };
         ResultBody: {
             /** Format: int64 */
             messages?: number | null;
@@ -621,7 +682,16 @@ export interface components {
             /** Format: int32 */
             hours?: number | null;
             offsets?: components["schemas"]["PartitionOffsetBody"][] | null;
+            skip?: boolean;
             timestamp?: string | null;
+        };
+        RewindOutcomeBody: {
+            /** Format: int64 */
+            repeated: number;
+            /** Format: int64 */
+            skipped: number;
+            /** Format: int64 */
+            waiting: number;
         };
         RuleChangesBody: {
             /** @default [] */
@@ -640,6 +710,11 @@ export interface components {
             message_id?: string | null;
             scheduled_id: string;
             topic: string;
+        };
+        ScheduledHeaderBody: {
+            key: string;
+            value?: string | null;
+            value_base64?: string | null;
         };
         ScheduledListBody: {
             messages: components["schemas"]["ScheduledBody"][];
@@ -765,6 +840,7 @@ export interface components {
             /** Format: int64 */
             node?: number | null;
             open_requests: number[];
+            outcomes: components["schemas"]["RequestOutcomeBody"][];
             owner: string;
             /** Format: int64 */
             refused?: number | null;
