@@ -422,7 +422,7 @@ settings! {
         "Networks that are not public and that the endpoints of subscriptions and the health checks of services may be in, as in 10.0.0.0/8,192.168.1.7. \
          Others are refused, so that a subscription cannot reach internal services.";
     OUTBOUND_PROXY: UrlOrOff = UrlOrOff, "outbound.proxy", default Some(&"off"),
-        "HTTP proxy for the requests of subscriptions, as in http://proxy.internal:3128. outbound.allowed_networks still \
+        "HTTP proxy for the requests of subscriptions, as in `http://proxy.internal:3128`. outbound.allowed_networks still \
          applies to the endpoints. The variables HTTP_PROXY and HTTPS_PROXY are not read.";
     OUTBOUND_PROXY_LOGIN_FILE: FilePathOrOff = FilePathOrOff, "outbound.proxy_login_file", default Some(&"off"),
         "File with USER:PASSWORD for the proxy. It is read when the node starts.";
