@@ -80,7 +80,8 @@ async fn power_cuts_and_broken_links_lose_nothing() {
         length: Duration::from_secs(20),
         faults: vec![FaultKind::PowerCut, FaultKind::Isolate],
         workloads: Workload::ALL.to_vec(),
-        rate: RATE,
+        // After a power cut, the nodes also have to catch up.
+        rate: RATE / 2,
     };
     let result = execute_run(&world, options, |what| eprintln!("{what}")).await;
     let run = result.unwrap();
