@@ -98,7 +98,7 @@ func TestPauseBetweenAttemptsCanBeSet(t *testing.T) {
 
 func TestWithoutClusterUnhealthyServiceRefusesCallsAndKeepsMessages(t *testing.T) {
 	t.Parallel()
-	p := startPatient(t, alone(broker.Config{MaxAttempts: 1, Timeout: 50 * time.Millisecond}), "profile", true)
+	p := startPatient(t, alone(broker.Config{MaxAttempts: 1, Timeout: time.Second}), "profile", true)
 	_, err := p.Call(background, note("profile", "", "call"))
 	must(t, differs(errors.Is(err, broker.ErrUnavailable), true))
 	must(t, lacks(err, "no database"))

@@ -33,8 +33,8 @@ func startReceiver(ctx, healthy context.Context, in *inbox) (*receiver, error) {
 		return nil, err
 	}
 	r := &receiver{inbox: in, member: m}
-	r.every(commitInterval, "cannot commit the offsets", m.commit)
-	r.every(commitInterval, "cannot commit the offset of the instance", r.commitOwn)
+	r.every(commitInterval, "cannot commit the offsets", uninterrupted(m.commit))
+	r.every(commitInterval, "cannot commit the offset of the instance", uninterrupted(r.commitOwn))
 	r.every(clockInterval, "cannot read the clock of the cluster", func(ctx context.Context) error {
 		_, err := in.open(ctx)
 		return err
@@ -87,6 +87,23 @@ func (r *receiver) commitOwn(ctx context.Context) error {
 		r.ownCommitted = &offset
 	}
 	return err
+}
+
+// uninterrupted gives a running commit time to end. A node can still store one that was canceled, even after the next one.
+func uninterrupted(commit func(context.Context) error) func(context.Context) error {
+	return func(stopping context.Context) error {
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		go func() {
+			select {
+			case <-stopping.Done():
+				sleep(ctx, farewellLimit)
+				cancel()
+			case <-ctx.Done():
+			}
+		}()
+		return commit(ctx)
+	}
 }
 
 // every repeats an operation until the receiver stops. It logs only the first of consecutive failures.
