@@ -39,6 +39,8 @@ type claim struct {
 	held   *pb.HeldPartition
 	reader *reader
 	state  claimState
+	// isBack is set if the partition was assigned again while it was being handed over.
+	isBack bool
 	// committed is nil before the first commit. It belongs to the holder of member.committing.
 	committed *uint64
 }
@@ -197,24 +199,36 @@ func (m *member) apply(assignment *pb.Assignment) {
 		return c
 	}
 	for _, held := range assignment.GetRevoked() {
-		if c := keep(held); c.state == claimReading {
+		c := keep(held)
+		c.isBack = false
+		if c.state == claimReading {
 			c.state = claimRevoked
 			go m.handOver(c, c.reader)
 		}
 	}
 	for _, held := range assignment.GetPartitions() {
 		switch c := keep(held); {
-		case c.reader != nil || c.state != claimReading:
-		case held.Partition == instancesPartition:
-			c.reader = m.own
-		case !m.isDraining:
-			c.reader = startReader(m.healthy, m.inbox, held, nil)
+		case c.state == claimRevoked:
+			c.isBack = true
+		case c.state == claimReleased || c.reader == nil:
+			m.read(c)
 		}
 	}
 	for _, lost := range previous {
+		lost.isBack = false
 		if lost.reader != nil && lost.reader != m.own {
 			lost.reader.abort()
 		}
+	}
+}
+
+// read starts at the committed offset. The caller holds the mutex.
+func (m *member) read(c *claim) {
+	c.state, c.isBack = claimReading, false
+	if c.held.Partition == instancesPartition {
+		c.reader = m.own
+	} else if !m.isDraining {
+		c.reader = startReader(m.healthy, m.inbox, c.held, nil)
 	}
 }
 
@@ -232,6 +246,9 @@ func (m *member) handOver(c *claim, r *reader) {
 	_ = m.commit(ctx)
 	m.mutex.Lock()
 	c.state = claimReleased
+	if c.isBack {
+		m.read(c)
+	}
 	m.mutex.Unlock()
 	signal(m.wake)
 }

@@ -115,6 +115,48 @@ func TestRebalancesKeepTheOrderAndRepeatNothing(t *testing.T) {
 	}
 }
 
+func TestPartitionsThatReturnDuringTheirHandOverAreReadAgain(t *testing.T) {
+	t.Parallel()
+	name, gate := newType("returning"), make(chan struct{})
+	var byKey [16]journal
+	var begun atomic.Int32
+	handler := func(ctx context.Context, message *broker.Message) error {
+		begun.Add(1)
+		<-gate
+		key, _ := strconv.Atoi(message.Key)
+		return byKey[key].handle(ctx, message)
+	}
+	first := serve(t, broker.Config{}, name, handler)
+	sendRound := func(text string) {
+		for key := range byKey {
+			must(t, first.SendMessage(note(name, strconv.Itoa(key), text)))
+		}
+	}
+	sendRound("before")
+	eventually(t, func() error { return differs(begun.Load(), len(byKey)) })
+	groups := pb.NewConsumerGroupsClient(connect(t))
+	awaitHandOver := func(isRunning bool) {
+		eventually(t, func() error {
+			group, err := groups.DescribeGroup(background, &pb.DescribeGroupRequest{GroupId: "_flotilla.service." + string(name)})
+			must(t, err)
+			revoked := 0
+			for _, member := range group.Members {
+				revoked += len(member.GetAssignment().GetRevoked())
+			}
+			return differs(revoked > 0, isRunning)
+		})
+	}
+	second := serve(t, broker.Config{}, name, handler)
+	awaitHandOver(true)
+	must(t, second.Stop(background))
+	awaitHandOver(false)
+	close(gate)
+	sendRound("after")
+	for key := range byKey {
+		byKey[key].await(t, "before after")
+	}
+}
+
 func TestAtMost1024MessagesAreInFlight(t *testing.T) {
 	t.Parallel()
 	const count = 1100
