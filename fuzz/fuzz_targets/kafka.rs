@@ -16,6 +16,7 @@ use flotilla_client::{
 use flotilla_identity::ApiKey;
 use flotilla_ingress::{Authenticator, Callers, ScramKey};
 use flotilla_kafka::{KafkaConfig, KafkaServer};
+use flotilla_local::LocalBroker;
 use flotilla_net::RemoteCertificate;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::metadata_server::{Metadata, MetadataServer};
@@ -83,7 +84,11 @@ async fn start() -> KafkaServer {
     let everyone = Everyone(ScramKey::of(&ApiKey::generate().0));
     let callers = Callers::new(Arc::new(everyone), Duration::from_secs(1));
     callers.open(client.expect("the node responds"));
-    KafkaServer::new(KafkaConfig::new(NodeId::new(1)), callers)
+    KafkaServer::new(
+        KafkaConfig::new(NodeId::new(1)),
+        callers,
+        Arc::new(EmptyCluster),
+    )
 }
 
 /// Accepts every caller without a token, and has one key for all names.
@@ -106,6 +111,8 @@ impl Authenticator for Everyone {
 }
 
 struct EmptyCluster;
+
+impl LocalBroker for EmptyCluster {}
 
 #[tonic::async_trait]
 impl Metadata for EmptyCluster {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_identity::{IssuersError, ScramKey};
+use flotilla_local::LocalBroker;
 use flotilla_net::Role;
 use flotilla_protocol::{ApiError, HISTORY_PERIOD, history_topic, scheduled_topic};
 use flotilla_quota::Account;
@@ -27,6 +28,7 @@ use crate::core::memory::role_of;
 use crate::core::metadata::{InternalTopic, require_topics};
 use crate::core::node::Node;
 use crate::core::parts::BrokerParts;
+use crate::local::LocalInterface;
 use crate::serving::{self, Health};
 
 /// The broker of one node. Clones are handles to the same broker.
@@ -104,6 +106,12 @@ impl Broker {
     /// Like [`Self::local_routes`], for the other interfaces of this process. Their calls count against quotas.
     pub fn interface_routes(&self) -> Routes {
         serving::interface_routes(&self.api, self.audit_log.as_ref())
+    }
+
+    /// Appends and reads for Kafka's port, without gRPC.
+    pub fn local_interface(&self) -> Arc<dyn LocalBroker> {
+        let api = Arc::clone(&self.api);
+        Arc::new(LocalInterface { api })
     }
 
     /// What a principal uses on this node, with its quotas.

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //!   broker, serving, registry   start a node, and list its services
+//!   local                       appends and reads for Kafka's port, without gRPC
 //!     ├── controllers           background loops: reconcile, moves, retention, compaction, leader balance, ...
 //!     ├── api                   one folder for each gRPC service, with its state and its calls
 //!     └── core                  node, metadata, router, peers, clock, auth, access, audit, and the trait `Call`
@@ -24,6 +25,7 @@ mod broker;
 mod controllers;
 mod core;
 mod limits;
+mod local;
 mod registry;
 mod serving;
 

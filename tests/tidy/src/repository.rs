@@ -34,6 +34,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("filter", &["batch", "types"]),
     ("identity", &["compute", "encoding", "json", "types"]),
     ("json", &[]),
+    ("local", &["protocol", "types"]),
     ("net", &["dial", "encoding", "types"]),
     ("otlp", &["batch", "net", "protocol", "types"]),
     ("protocol", &["batch", "config", "types"]),
@@ -47,7 +48,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("state", &["batch", "config", "types"]),
     ("storage", &["types"]),
     // broker
-    ("broker", &["batch", "cdc-config", "compute", "config", "filter", "identity", "net", "otlp", "protocol", "quota", "raft", "regex-cost", "schema", "secrets", "state", "types"]),
+    ("broker", &["batch", "cdc-config", "compute", "config", "filter", "identity", "local", "net", "otlp", "protocol", "quota", "raft", "regex-cost", "schema", "secrets", "state", "types"]),
     // sdk
     ("client", &["batch", "compute", "config", "dial", "kbroker-config", "protocol", "types"]),
     ("kbroker-config", &[]),
@@ -58,7 +59,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("doctor", &["client", "types"]),
     ("http", &["api-json", "cdc-config", "client", "compute", "doctor", "filter", "identity", "ingress", "json", "net", "types"]),
     ("ingress", &["client", "identity", "net", "quota", "types"]),
-    ("kafka", &["batch", "client", "config", "identity", "ingress", "net", "types"]),
+    ("kafka", &["batch", "client", "config", "identity", "ingress", "local", "net", "types"]),
     ("text", &["client", "ingress", "net", "types"]),
     // workers
     ("cdc", &["cdc-config", "client", "compute", "json", "net", "postgres", "protocol", "secrets", "transforms", "types", "worker"]),

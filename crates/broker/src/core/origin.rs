@@ -89,6 +89,15 @@ impl Origin {
         }
     }
 
+    /// A caller that another interface of this process has authenticated. That interface counts the errors.
+    pub(crate) fn of_interface(caller: Principal, payer: Option<Payer>) -> Self {
+        Self {
+            caller,
+            payer,
+            ..Self::default()
+        }
+    }
+
     /// Fails if a node of another cluster has sent the request.
     pub(crate) fn check_cluster(
         headers: &MetadataMap,

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use flotilla_ingress::{Callers, serve_connections};
+use flotilla_local::LocalBroker;
 use flotilla_net::{
     Connection, Listener, Port, PortLimits, RefusalMessages, RemoteCertificate, Security,
 };
@@ -23,14 +24,16 @@ use crate::session::member_ids::MemberIds;
 pub struct KafkaServer {
     config: Arc<KafkaConfig>,
     callers: Callers,
+    local: Arc<dyn LocalBroker>,
     member_ids: Arc<MemberIds>,
 }
 
 impl KafkaServer {
-    pub fn new(config: KafkaConfig, callers: Callers) -> Self {
+    pub fn new(config: KafkaConfig, callers: Callers, local: Arc<dyn LocalBroker>) -> Self {
         Self {
             config: Arc::new(config),
             callers,
+            local,
             member_ids: Arc::new(MemberIds::new()),
         }
     }
@@ -90,6 +93,7 @@ impl KafkaServer {
         let session = Session::new(
             config,
             self.callers.clone(),
+            Arc::clone(&self.local),
             member_ids,
             address,
             certificate,

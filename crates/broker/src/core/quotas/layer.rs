@@ -15,10 +15,9 @@ use tonic::codegen::{Service, http};
 use tonic::service::Routes;
 use tower::Layer;
 
-use super::account_of;
+use super::interface_payer;
 use crate::core::node::Node;
 use crate::core::usage::Payer;
-use crate::limits::QUOTA_CALL_DELAY_MS_MAX;
 
 /// These calls are never counted. If they were late, members and instances would lose their sessions, and work would be
 /// repeated. The calls about quotas let a principal find out why it is slow.
@@ -87,11 +86,11 @@ impl QuotaLayer {
         };
         // A call can wait for two quotas, and must then still have time for its work.
         let share = read_timeout(&head.headers).map_or(Duration::MAX, |timeout| timeout / 3);
+        let payer = interface_payer(&self.node, principal);
         Some(Payer {
-            account: account_of(&self.node, &principal),
-            principal,
             is_grpc_client: self.is_client_port,
-            wait_max: share.min(Duration::from_millis(QUOTA_CALL_DELAY_MS_MAX)),
+            wait_max: share.min(payer.wait_max),
+            ..payer
         })
     }
 

@@ -13,6 +13,7 @@ pub(crate) mod reports;
 pub(crate) mod storage;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_config::{QuotaKind, QuotaLimits};
 use flotilla_quota::Account;
@@ -22,6 +23,8 @@ use flotilla_types::{Principal, PrincipalKind};
 
 use crate::core::access::is_same;
 use crate::core::node::Node;
+use crate::core::usage::Payer;
+use crate::limits::QUOTA_CALL_DELAY_MS_MAX;
 
 /// Whether no quota applies. Such a principal could remove its quota anyway. Without authentication, only nodes are exempt.
 pub(crate) fn is_exempt(node: &Node, principal: &Principal) -> bool {
@@ -34,6 +37,16 @@ pub(crate) fn account_of(node: &Node, principal: &Principal) -> Arc<Account> {
     let is_exempt = is_exempt(node, principal);
     let accounts = &node.usage.accounts;
     accounts.open(principal, is_exempt, || limits_of(node, principal))
+}
+
+/// The payer of a call that comes from another interface of this process.
+pub(crate) fn interface_payer(node: &Node, principal: Principal) -> Payer {
+    Payer {
+        account: account_of(node, &principal),
+        principal,
+        is_grpc_client: false,
+        wait_max: Duration::from_millis(QUOTA_CALL_DELAY_MS_MAX),
+    }
 }
 
 /// Gives all accounts the limits of the current metadata.

@@ -15,6 +15,7 @@ use flotilla_client::{ApiError, BatchWriter, Client, ClientError, ErrorCode, Pri
 use flotilla_ingress::{
     Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
 };
+use flotilla_local::LocalBroker;
 use flotilla_net::RemoteCertificate;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -35,6 +36,7 @@ const REDIRECT_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) struct Session {
     pub(crate) config: Arc<KafkaConfig>,
+    pub(crate) local: Arc<dyn LocalBroker>,
     pub(crate) topic_names: TopicNames,
     pub(crate) recoveries: KnownRecoveries,
     pub(crate) member_ids: Arc<MemberIds>,
@@ -85,6 +87,7 @@ impl Session {
     pub(crate) fn new(
         config: Arc<KafkaConfig>,
         callers: Callers,
+        local: Arc<dyn LocalBroker>,
         member_ids: Arc<MemberIds>,
         address: SocketAddr,
         certificate: RemoteCertificate,
@@ -95,6 +98,7 @@ impl Session {
         });
         Self {
             config,
+            local,
             topic_names: TopicNames::default(),
             recoveries: KnownRecoveries::default(),
             redirected_at: Mutex::new(Instant::now()),
@@ -119,16 +123,21 @@ impl Session {
 
     /// The client that acts on behalf of the caller.
     pub(crate) async fn client(&self) -> Result<Client, ClientError> {
+        Ok(self.caller().await?.client.clone())
+    }
+
+    /// The caller, whose credentials were checked a moment ago.
+    pub(crate) async fn caller(&self) -> Result<Arc<CallerClient>, ClientError> {
         let credentials = {
             let state = self.state.lock();
             if let Some((checked_at, caller)) = &state.caller
                 && checked_at.elapsed() < REAUTHENTICATION_INTERVAL
             {
-                return Ok(caller.client.clone());
+                return Ok(Arc::clone(caller));
             }
             state.credentials.clone()
         };
-        self.enter(credentials).await
+        self.authenticate(credentials).await
     }
 
     /// Whether credentials of this connection have been accepted.
@@ -171,12 +180,18 @@ impl Session {
 
     /// Uses these credentials from now on, if they are valid.
     pub(crate) async fn enter(&self, credentials: Credentials) -> Result<Client, ClientError> {
+        Ok(self.authenticate(credentials).await?.client.clone())
+    }
+
+    async fn authenticate(
+        &self,
+        credentials: Credentials,
+    ) -> Result<Arc<CallerClient>, ClientError> {
         let entered = match &credentials {
             Credentials::Presented(presented) => self.callers.enter(presented.borrowed()).await,
             Credentials::Proven(name, key) => self.callers.enter_proven(name, key),
         };
         let caller = entered.map_err(to_client_error)?;
-        let client = caller.client.clone();
         let mut state = self.state.lock();
         let is_same = state
             .caller
@@ -186,8 +201,8 @@ impl Session {
             state.writer = None;
         }
         state.credentials = credentials;
-        state.caller = Some((Instant::now(), caller));
-        Ok(client)
+        state.caller = Some((Instant::now(), Arc::clone(&caller)));
+        Ok(caller)
     }
 
     pub(crate) async fn writer(&self) -> Result<Arc<BatchWriter>, ClientError> {

@@ -108,7 +108,8 @@ pub(crate) async fn run(
     let text = TextServer::new(config.text.clone(), text_backend);
     let text_security = security(keyring, PortKind::Text);
     tasks.spawn(text.serve(ports.text.listen()?, text_security, serving.clone()));
-    open_kafka_ports(config, ports.kafka, &callers, keyring, &tasks, &serving)?;
+    let kafka = |config| KafkaServer::new(config, callers.clone(), node.broker().local_interface());
+    open_kafka_ports(config, ports.kafka, kafka, keyring, &tasks, &serving)?;
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());
     let announcing = announce_ready(node.broker(), stop_signals.audience());
@@ -200,7 +201,7 @@ fn open_http_ports(
 fn open_kafka_ports(
     config: &ServerConfig,
     ports: Vec<(KafkaListener, ReservedPort)>,
-    callers: &Callers,
+    server_for: impl Fn(KafkaConfig) -> KafkaServer,
     keyring: Option<&Arc<Keyring>>,
     tasks: &TaskTracker,
     stop: &CancellationToken,
@@ -210,7 +211,7 @@ fn open_kafka_ports(
             listener,
             ..config.kafka.config.clone()
         };
-        let server = KafkaServer::new(config, callers.clone());
+        let server = server_for(config);
         let security = security(keyring, PortKind::Text);
         tasks.spawn(server.serve(port.listen()?, security, stop.clone()));
     }
