@@ -3,6 +3,8 @@
 //! A channel of tokio allocates room for 32 messages at once, and keeps several such blocks. For the four channels of an
 //! idle replica, this is 22 KB or more. With boxed messages it is 1 KB.
 
+use std::future::poll_fn;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures::{FutureExt, TryFutureExt};
@@ -20,6 +22,23 @@ pub(crate) struct BoxingMpsc;
 pub(crate) struct Sender<T>(mpsc::Sender<Box<T>>);
 pub(crate) struct WeakSender<T>(mpsc::WeakSender<Box<T>>);
 pub(crate) struct Receiver<T>(mpsc::Receiver<Box<T>>);
+
+/// How often a task that collects work for one system call lets the others run, as long as they add more.
+pub(crate) const COLLECTING_PASSES_MAX: usize = 3;
+
+/// Lets the tasks that are ready on this thread run first. Unlike `yield_now` of tokio, this makes no system call to poll
+/// the sockets, and does not wait for tasks that become ready later.
+pub(crate) async fn run_ready_tasks() {
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
 
 impl AsyncRuntime for Runtime {
     type JoinError = tokio::task::JoinError;

@@ -56,6 +56,16 @@ impl GroupLog {
         }
     }
 
+    /// Like [`Self::append`], but the write may not begin before [`Storage::start_write`](crate::Storage::start_write) is
+    /// called. Appends of several groups can so share one sync.
+    pub fn append_deferred(&self, entries: Vec<LogEntry>, done: Completion) {
+        if let Some(done) = self.unless_removed(done) {
+            self.engine
+                .journal
+                .append_deferred(self.id(), entries, done);
+        }
+    }
+
     /// Stores the vote and replaces the previous one. Storage does not interpret it.
     pub fn save_vote(&self, vote: Bytes, done: Completion) {
         if let Some(done) = self.unless_removed(done) {

@@ -123,6 +123,17 @@ impl Storage {
         }
     }
 
+    /// Starts to write the entries of [`GroupLog::append_deferred`]. Never waits for the disk.
+    pub fn start_write(&self) {
+        self.engine.journal.start_write();
+    }
+
+    /// Sets the callback that runs after all completions of one journal write, and replaces an earlier one. It runs on
+    /// the thread of the writer and must not block. A completion with an error may not be followed by a call.
+    pub fn on_completed(&self, callback: Box<dyn Fn() + Send>) {
+        self.engine.journal.on_completed(callback);
+    }
+
     /// Whether the group was permanently removed.
     pub fn is_removed(&self, id: RaftGroupId) -> bool {
         self.engine.groups.lock().removed.contains(&id)

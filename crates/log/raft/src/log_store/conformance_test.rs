@@ -8,7 +8,7 @@ use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
-use super::LogStore;
+use super::{GroupCommit, LogStore};
 use crate::cluster_test::show_logs;
 use crate::machine::{Machine, MetadataCell, StateMachine};
 use crate::type_config::TypeConfig;
@@ -35,12 +35,15 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for Builder {
         let storage = Storage::open(config, Seams::real()).unwrap();
         let log = storage.group(RaftGroupId::METADATA).unwrap();
         let cell = Arc::new(MetadataCell::open(log.clone()).unwrap());
+        let group_commit = Arc::<GroupCommit>::default();
+        // It ends with the runtime of the test.
+        tokio::spawn(group_commit.start(storage.clone()));
         let guard = Guard {
             storage,
             _directory: directory,
         };
         let machine = StateMachine::with_gaps(Machine::Metadata(cell));
-        Ok((guard, LogStore::with_gaps(log), machine))
+        Ok((guard, LogStore::with_gaps(log, group_commit), machine))
     }
 }
 

@@ -4,6 +4,7 @@
 //! are appended, before they are durable: replication to followers runs in parallel with the sync on this node.
 
 mod append_times;
+mod group_commit;
 mod pace;
 
 #[cfg(test)]
@@ -23,6 +24,7 @@ use openraft::{EntryPayload, RaftLogReader};
 use tokio::sync::oneshot;
 
 pub(crate) use self::append_times::AppendTimes;
+pub(crate) use self::group_commit::GroupCommit;
 pub(crate) use self::pace::Pace;
 use crate::blocking::blocking;
 use crate::codec::{decode_vote, encode_vote, from_log_id, from_stored, to_log_id, to_stored};
@@ -40,6 +42,7 @@ const APPLY_BYTES_MAX: usize = 4 << 20;
 #[derive(Clone)]
 pub(crate) struct LogStore {
     log: GroupLog,
+    group_commit: Arc<GroupCommit>,
     /// Rate limit for entries that are not in memory and are read for followers.
     catch_up: Pace,
     gaps: Gaps,
@@ -56,9 +59,10 @@ pub(crate) enum Gaps {
 }
 
 impl LogStore {
-    pub(crate) fn new(log: GroupLog, catch_up: Pace) -> Self {
+    pub(crate) fn new(log: GroupLog, group_commit: Arc<GroupCommit>, catch_up: Pace) -> Self {
         Self {
             log,
+            group_commit,
             catch_up,
             gaps: Gaps::Refused,
             append_times: Arc::default(),
@@ -66,9 +70,10 @@ impl LogStore {
     }
 
     #[cfg(test)]
-    pub(crate) fn with_gaps(log: GroupLog) -> Self {
+    pub(crate) fn with_gaps(log: GroupLog, group_commit: Arc<GroupCommit>) -> Self {
         Self {
             log,
+            group_commit,
             catch_up: Pace::new(0),
             gaps: Gaps::Allowed,
             append_times: Arc::default(),
@@ -323,10 +328,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             callback.io_completed(Ok(()));
             return Ok(());
         }
-        self.log.append(
-            entries,
-            Box::new(move |result| callback.io_completed(result.map_err(io::Error::other))),
-        );
+        self.group_commit
+            .append(&self.log, entries, bytes, callback);
         Ok(())
     }
 

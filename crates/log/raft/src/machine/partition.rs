@@ -12,7 +12,7 @@ use flotilla_state::partition::{PartitionCommand, PartitionState};
 use flotilla_storage::{Completion, GroupLog, Row};
 use flotilla_types::{Defect, LogIndex, Offset, Term, Timestamp};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::applied::{Inner, Unsaved};
 use super::opening::{
@@ -87,6 +87,7 @@ pub(crate) struct PartitionCell {
     /// Serialises saves: rows of an older state must never be written after those of a newer one.
     saving: Mutex<Saving>,
     published: watch::Sender<Published>,
+    watched: Notify,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,11 +147,23 @@ impl PartitionCell {
             replacing: tokio::sync::Mutex::default(),
             saving: Mutex::new(Saving::Allowed),
             published,
+            watched: Notify::new(),
         })
     }
 
+    /// A follower that is watched learns of each commit at once.
     pub(crate) fn watch(&self) -> watch::Receiver<Published> {
+        self.watched.notify_one();
         self.published.subscribe()
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        self.published.receiver_count() > 0
+    }
+
+    /// Returns when [`Self::watch`] was called since the last return.
+    pub(crate) async fn wait_watched(&self) {
+        self.watched.notified().await;
     }
 
     pub(crate) fn published(&self) -> Published {

@@ -41,7 +41,7 @@ pub use self::replication::{LedGroup, ReplicaState};
 use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};
 use crate::group::{Activated, Activity, Exclusion, Group, GroupParts};
-use crate::log_store::{LogStore, Pace};
+use crate::log_store::{GroupCommit, LogStore, Pace};
 use crate::machine::{CoordinatorCell, Machine, PartitionCell, Raft, StateMachine};
 use crate::partition::Partition;
 use crate::peer::{Connector, Credentials, Links, NetworkFactory, PeerServer};
@@ -118,6 +118,7 @@ pub struct RaftNode {
     noted_addresses: Mutex<BTreeMap<NodeId, String>>,
     /// Held while a replica is emptied or removed.
     emptying: tokio::sync::Mutex<()>,
+    group_commit: Arc<GroupCommit>,
     catch_up: Pace,
     /// Notified when storage has found damaged replicas.
     damage: Arc<Notify>,
@@ -146,6 +147,7 @@ impl RaftNode {
         let (failure, _) = watch::channel(None);
         let node = Arc::new(Self {
             node: identity.node,
+            group_commit: Arc::default(),
             catch_up: Pace::new(config.catch_up_bytes_per_second),
             config,
             groups: Arc::default(),
@@ -163,6 +165,8 @@ impl RaftNode {
             closing: CancellationToken::new(),
             storage,
         });
+        let committing = node.group_commit.start(node.storage.clone());
+        node.tasks.lock().spawn(committing);
         node.watch_storage();
         node.watch_damage();
         node.stop_on_rejection();
@@ -372,7 +376,11 @@ impl RaftNode {
             self.credentials.clone(),
             &self.config,
         );
-        let store = LogStore::new(log.clone(), self.catch_up.clone());
+        let store = LogStore::new(
+            log.clone(),
+            self.group_commit.clone(),
+            self.catch_up.clone(),
+        );
         let append_times = store.append_times.clone();
         let raft = Raft::new(
             self.node.get(),

@@ -18,7 +18,7 @@ use flotilla_protocol::internal::Hello;
 use flotilla_types::{NodeId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
-use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
+use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep, timeout_at};
 
 use super::connector::{Connector, Destination};
 use super::frame::{Frame, FrameKind, OutgoingFrame};
@@ -28,6 +28,7 @@ use super::outage::{self, Outage};
 use super::queue::{self, FrameQueue, FrameSender, has_priority};
 use super::trust;
 use super::wire::{Frames, Reader, SILENCE_USUAL, WireError, Writer};
+use crate::runtime::{COLLECTING_PASSES_MAX, run_ready_tasks};
 
 /// Maximum bytes of the pending requests of each priority to one peer, and their maximum share of the memory of the node.
 const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
@@ -35,8 +36,8 @@ const IN_FLIGHT_DIVISOR: usize = 32;
 /// Frames are written when they reach this size together, or when the queue is empty.
 const WRITE_BYTES: usize = 256 << 10;
 /// Minimum time between two writes that contain only frames that are not urgent, so that most of these frames are
-/// written together with others. The commit position is also contained in the next entries. The response to a
-/// heartbeat may be needed by a leader, so the delay on the control connection is shorter.
+/// written together with others. The response to a heartbeat may be needed by a leader, so the delay on the control
+/// connection is shorter.
 pub(crate) const WRITE_DELAY: Duration = Duration::from_millis(5);
 const CONTROL_WRITE_DELAY: Duration = Duration::from_millis(1);
 /// Pauses between attempts to connect. The first ones are short, for a peer that restarts.
@@ -82,18 +83,21 @@ pub(crate) struct PeerConnection {
     room: Arc<Semaphore>,
     priority_room: Arc<Semaphore>,
     room_bytes: usize,
+    pub(super) created_at: Instant,
 }
 
 struct Shared {
     next_request: AtomicU64,
     state: watch::Sender<LinkState>,
+    /// Changes when the peer announces a reader.
+    readers: watch::Sender<()>,
     waiting: Mutex<HashMap<u64, Waiting>>,
     /// The greeting of the peer, or why the greetings failed. `None` if the peer was not reached.
     greeting: Mutex<Option<Result<Hello, String>>>,
 }
 
 struct Waiting {
-    sender: oneshot::Sender<Result<Bytes, ConnectionError>>,
+    sender: oneshot::Sender<Result<Frame, ConnectionError>>,
     _room: OwnedSemaphorePermit,
 }
 
@@ -113,7 +117,7 @@ pub(crate) struct PendingResponse {
     peer: NodeId,
     request: u64,
     shared: Arc<Shared>,
-    receiver: oneshot::Receiver<Result<Bytes, ConnectionError>>,
+    receiver: oneshot::Receiver<Result<Frame, ConnectionError>>,
 }
 
 impl PeerConnection {
@@ -124,6 +128,7 @@ impl PeerConnection {
         let shared = Arc::new(Shared {
             next_request: AtomicU64::new(1),
             state,
+            readers: watch::Sender::new(()),
             waiting: Mutex::default(),
             greeting: Mutex::default(),
         });
@@ -135,12 +140,18 @@ impl PeerConnection {
             room: Arc::new(Semaphore::new(room_bytes)),
             priority_room: Arc::new(Semaphore::new(room_bytes)),
             room_bytes,
+            created_at: Instant::now(),
         };
         (connection, run(dialer, queued, shared))
     }
 
     pub(crate) fn state(&self) -> watch::Receiver<LinkState> {
         self.shared.state.subscribe()
+    }
+
+    /// Changes when a reader begins to wait at a replica of the peer, of any group.
+    pub(super) fn watch_readers(&self) -> watch::Receiver<()> {
+        self.shared.readers.subscribe()
     }
 
     /// The greeting with which the peer responded to the last attempt to connect.
@@ -211,7 +222,13 @@ impl PeerConnection {
 
 impl PendingResponse {
     pub(crate) async fn within(mut self, timeout: Duration) -> Result<Bytes, ConnectionError> {
-        match tokio::time::timeout(timeout, &mut self.receiver).await {
+        let response = self.until(Instant::now() + timeout).await;
+        response.map(|frame| frame.body)
+    }
+
+    /// It is safe to cancel this call. It must not be repeated after it has returned.
+    pub(super) async fn until(&mut self, deadline: Instant) -> Result<Frame, ConnectionError> {
+        match timeout_at(deadline, &mut self.receiver).await {
             Ok(Ok(response)) => response,
             Ok(Err(_)) => Err(ConnectionError::Broken(self.peer)),
             Err(_) => Err(ConnectionError::Timeout(self.peer)),
@@ -227,9 +244,13 @@ impl Drop for PendingResponse {
 
 impl Shared {
     fn on_response(&self, frame: Frame) {
+        if frame.announces_reader() {
+            self.readers.send_replace(());
+            return;
+        }
         // No caller waits for the late response to a cancelled request.
         if let Some(waiting) = self.waiting.lock().remove(&frame.request) {
-            let _ = waiting.sender.send(Ok(frame.body));
+            let _ = waiting.sender.send(Ok(frame));
         }
     }
 
@@ -405,15 +426,21 @@ impl<'q> WriteBatcher<'q> {
         self.queued.recv().await
     }
 
-    /// Returns the frame together with the frames queued behind it. If none of them is urgent, and such frames were
-    /// written a moment ago, waits for more.
+    /// Returns the frame together with the frames queued behind it, and those that ready tasks are about to queue. If none
+    /// of them is urgent, and such frames were written a moment ago, waits for more.
     pub(crate) async fn gather(&mut self, first: OutgoingFrame) -> Frames {
         let mut can_wait = first.can_wait;
         let mut frames = Frames::from(first);
+        let mut passes = 0;
         while frames.len() < WRITE_BYTES {
             let next = match self.queued.try_recv() {
                 Ok(frame) => Some(frame),
                 Err(_) if can_wait => self.wait().await,
+                Err(_) if passes < COLLECTING_PASSES_MAX => {
+                    passes += 1;
+                    run_ready_tasks().await;
+                    self.queued.try_recv().ok()
+                }
                 Err(_) => None,
             };
             let Some(next) = next else { break };

@@ -5,6 +5,9 @@
 //! length   kind   group    request  append      body
 //! u32      u8     u32      id u64   stream u64  (length bytes)
 //! ```
+//!
+//! A response repeats the field `append stream` of its request. A follower uses its two highest bits to say when it needs the
+//! commit position. Earlier releases ignore this field of a response, and never set these bits.
 
 use bytes::{Buf, BufMut, Bytes};
 use flotilla_protocol::Pieces;
@@ -13,6 +16,10 @@ use flotilla_types::RaftGroupId;
 use crate::codec::DecodeError;
 
 pub(crate) const HEADER_BYTES: usize = 25;
+/// In the response to an append: no reader waits at this replica, so the next commit position may be late.
+const UNHURRIED: u64 = 1 << 63;
+/// In a response without a request: a reader has begun to wait at a replica that was unhurried.
+const READER_WAITS: u64 = 1 << 62;
 
 /// The type of a frame. The numbers are part of the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +58,7 @@ pub(crate) enum FrameKind {
 impl FrameKind {
     /// Whether the frame may wait, so that it can be written together with others.
     pub(crate) const fn can_wait(self) -> bool {
-        matches!(self, Self::Heartbeat | Self::Commit)
+        matches!(self, Self::Heartbeat)
     }
 
     fn decode(value: u8) -> Result<Self, DecodeError> {
@@ -151,6 +158,14 @@ impl Frame {
         }
     }
 
+    pub(crate) const fn is_unhurried(&self) -> bool {
+        self.append_stream & UNHURRIED != 0
+    }
+
+    pub(crate) const fn announces_reader(&self) -> bool {
+        self.append_stream & READER_WAITS != 0
+    }
+
     /// The frame without its body, to address the response.
     pub(crate) fn address(&self) -> Self {
         self.with(Bytes::new())
@@ -168,6 +183,20 @@ impl OutgoingFrame {
             can_wait: false,
             body: body.into(),
         }
+    }
+
+    /// Asks the leader for the commit positions that it holds back. No request has the ID of a notice.
+    pub(crate) fn reader_announcement(group: RaftGroupId) -> Self {
+        Self {
+            group,
+            append_stream: READER_WAITS,
+            ..Self::notice(FrameKind::Reply, Bytes::new())
+        }
+    }
+
+    /// Allows the leader to hold back the next commit position.
+    pub(crate) const fn set_unhurried(&mut self) {
+        self.append_stream |= UNHURRIED;
     }
 
     pub(crate) fn put_header(&self, out: &mut impl BufMut) {

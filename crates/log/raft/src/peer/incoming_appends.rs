@@ -2,23 +2,28 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::frame::Frame;
+use super::frame::{Frame, OutgoingFrame};
 use super::message::{Reply, RequestError};
 use super::queue::FrameSender;
 use crate::group::Group;
-use crate::replica::GroupTable;
+use crate::machine::PartitionCell;
+use crate::replica::{GroupTable, Replica};
 use crate::type_config::TypeConfig;
 
 /// Maximum number of waiting appends of one group. It is greater than the window of a sender, so the queue is never
 /// full.
 const APPENDS_WAITING_MAX: usize = 64;
+/// A replica expects a reader for this long after the last one. A consumer does not wait while it sends records.
+const READER_MEMORY: Duration = Duration::from_secs(1);
 
 /// Boxed, because a channel always has room for many, and the run of an idle group stays open.
 type Request = Box<AppendEntriesRequest<TypeConfig>>;
@@ -30,6 +35,15 @@ pub(super) struct IncomingAppends {
     pub(super) id: u64,
     requests: mpsc::Sender<Request>,
     pending: Arc<Pending>,
+}
+
+/// Decides whether the leader may hold back the commit position.
+struct Readers<'a> {
+    /// `None` for groups other than partitions. They always get the position at once.
+    cell: Option<&'a PartitionCell>,
+    seen_at: Option<Instant>,
+    /// What the leader was told last.
+    is_unhurried: bool,
 }
 
 impl IncomingAppends {
@@ -48,9 +62,8 @@ impl IncomingAppends {
         };
         let group = first.group;
         let serving = async move {
-            let replica = groups.wait_for_new(group).await;
-            match replica.map(|replica| replica.group().clone()) {
-                Some(group) => append_all(&group, input, &pending, &responses).await,
+            match groups.wait_for_new(group).await {
+                Some(replica) => append_all(&replica, input, &pending, &responses).await,
                 None => drop(input),
             }
             let rest = std::mem::take(&mut *pending.lock());
@@ -78,30 +91,75 @@ impl IncomingAppends {
     }
 }
 
+impl<'a> Readers<'a> {
+    fn of(replica: &'a Replica) -> Self {
+        let cell = match replica {
+            Replica::Partition(partition) => {
+                let cell: &PartitionCell = partition.cell();
+                Some(cell)
+            }
+            Replica::Metadata(_) | Replica::Coordinator(_) => None,
+        };
+        Self {
+            cell,
+            seen_at: None,
+            is_unhurried: false,
+        }
+    }
+
+    fn mark(&mut self, response: &mut OutgoingFrame) {
+        let Some(cell) = self.cell else { return };
+        if cell.is_watched() {
+            self.seen_at = Some(Instant::now());
+        }
+        self.is_unhurried = self.seen_at.is_none_or(|at| at.elapsed() > READER_MEMORY);
+        if self.is_unhurried {
+            response.set_unhurried();
+        }
+    }
+
+    /// Waits for a reader of which the leader does not know. It is safe to cancel this call.
+    async fn wait_for_new(&mut self) {
+        match self.cell {
+            Some(cell) if self.is_unhurried => cell.wait_watched().await,
+            _ => std::future::pending().await,
+        }
+        (self.seen_at, self.is_unhurried) = (Some(Instant::now()), false);
+    }
+}
+
 async fn append_all(
-    group: &Group,
+    replica: &Replica,
     input: mpsc::Receiver<Request>,
     pending: &Pending,
     responses: &FrameSender,
 ) {
+    let group = replica.group();
     let input = ReceiverStream::new(input).map(|request| *request);
     let results = group.raft.stream_append(input);
     let mut results = std::pin::pin!(results.take_until(group.stopped()));
-    while let Some(result) = results.next().await {
-        let reply = match result {
-            Ok(result) => Reply::from(result),
-            Err(_) => Reply::Refused(RequestError::Stopped),
+    let mut readers = Readers::of(replica);
+    loop {
+        let response = tokio::select! {
+            biased;
+            result = results.next() => {
+                let reply = match result {
+                    Some(Ok(result)) => Reply::from(result),
+                    Some(Err(_)) => Reply::Refused(RequestError::Stopped),
+                    None => return,
+                };
+                note_leader(group, &reply);
+                group.wake();
+                let Some(frame) = pending.lock().pop_front() else {
+                    return;
+                };
+                let mut response = frame.reply_to(reply.encode());
+                readers.mark(&mut response);
+                response
+            }
+            () = readers.wait_for_new() => OutgoingFrame::reader_announcement(group.id),
         };
-        note_leader(group, &reply);
-        group.wake();
-        let Some(frame) = pending.lock().pop_front() else {
-            return;
-        };
-        if responses
-            .send(frame.reply_to(reply.encode()))
-            .await
-            .is_err()
-        {
+        if responses.send(response).await.is_err() {
             return;
         }
     }

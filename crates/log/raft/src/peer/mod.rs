@@ -15,6 +15,7 @@
 mod absence;
 mod address_book;
 mod affiliation;
+mod append_run;
 mod clocks;
 mod connection;
 mod connector;

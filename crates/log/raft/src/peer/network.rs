@@ -2,14 +2,13 @@
 
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_protocol::Pieces;
 use flotilla_types::{NodeId, RaftGroupId};
 use futures::future::BoxFuture;
-use futures::stream::{BoxStream, FuturesOrdered};
+use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
 use openraft::RPCTypes;
 use openraft::errors::{
@@ -24,26 +23,20 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
+use super::append_run::AppendRun;
 use super::connection::{ConnectionError, PeerConnection};
 use super::frame::FrameKind;
 use super::hello::Credentials;
 use super::link::{Links, PeerLink};
-use super::message::{
-    Reply, encode_append, encode_snapshot_head, encode_transfer, encode_vote_request,
-};
+use super::message::{Reply, encode_snapshot_head, encode_transfer, encode_vote_request};
 use crate::config::RaftConfig;
 use crate::type_config::{Snapshot, SnapshotData, TypeConfig, Vote};
 
 type RpcError = RPCError<TypeConfig>;
 type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>;
 
-/// Maximum number of pending replication requests of one group, and their maximum bytes.
-const WINDOW_REQUESTS: usize = 8;
-const WINDOW_BYTES: usize = 4 << 20;
 /// Size of the pieces in which a snapshot is sent. Each piece is sent after the previous one was acknowledged.
 const SNAPSHOT_PIECE_BYTES: usize = 4 << 20;
-/// The ID of the next run of appends on this node.
-static NEXT_APPEND_STREAM: AtomicU64 = AtomicU64::new(1);
 
 /// Creates the clients of one group.
 pub(crate) struct NetworkFactory {
@@ -244,22 +237,11 @@ impl NetStreamAppend<TypeConfig> for Network {
                 Purpose::Heartbeat => (FrameKind::Heartbeat, option.soft_ttl()),
                 Purpose::Replication => (FrameKind::Append, self.replication_timeout),
             };
-            let run = AppendRun {
-                input,
-                input_ended: false,
-                link,
-                kind,
-                group: self.group,
-                append_stream: NEXT_APPEND_STREAM.fetch_add(1, Ordering::Relaxed),
-                timeout,
-                window: FuturesOrdered::new(),
-                window_bytes: 0,
-            };
+            let run = AppendRun::new(input, link, kind, self.group, timeout);
             let network = &*self;
             let results = stream::unfold(Some(run), move |run| async move {
                 let mut run = run?;
-                let (bytes, result) = run.next().await?;
-                run.window_bytes -= bytes;
+                let result = run.next().await?;
                 match result {
                     Ok(Reply::Matched(matched)) => Some((Ok(Ok(matched)), Some(run))),
                     Ok(Reply::Conflict(id)) => {
@@ -270,91 +252,13 @@ impl NetStreamAppend<TypeConfig> for Network {
                     }
                     Ok(other) => Some((Err(unexpected(&other)), None)),
                     Err(error) => {
-                        let error = network.rpc_error(error, RPCTypes::AppendEntries, run.timeout);
+                        let error = network.rpc_error(error, RPCTypes::AppendEntries, timeout);
                         Some((Err(error), None))
                     }
                 }
             });
             Ok(results.boxed())
         })
-    }
-}
-
-type Outcome = (usize, Result<Reply, ConnectionError>);
-
-/// A run of pipelined appends. It sends requests while the window has capacity, and returns the responses in order.
-struct AppendRun<S> {
-    input: S,
-    input_ended: bool,
-    link: Arc<PeerLink>,
-    kind: FrameKind,
-    group: RaftGroupId,
-    append_stream: u64,
-    timeout: Duration,
-    window: FuturesOrdered<BoxFuture<'static, Outcome>>,
-    window_bytes: usize,
-}
-
-impl<S> AppendRun<S>
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-{
-    /// The next outcome, in the order of the requests.
-    async fn next(&mut self) -> Option<Outcome> {
-        loop {
-            let has_room = self.window.len() < WINDOW_REQUESTS && self.window_bytes < WINDOW_BYTES;
-            let may_send = has_room && !self.input_ended;
-            if !may_send && self.window.is_empty() {
-                return None;
-            }
-            tokio::select! {
-                biased;
-                Some(outcome) = self.window.next(), if !self.window.is_empty() => {
-                    return Some(outcome);
-                }
-                request = self.input.next(), if may_send => match request {
-                    Some(request) => self.submit(&request).await,
-                    None => self.input_ended = true,
-                },
-            }
-        }
-    }
-
-    async fn submit(&mut self, request: &AppendEntriesRequest<TypeConfig>) {
-        let body = encode_append(request);
-        let bytes = body.len();
-        self.window_bytes += bytes;
-        let kind = match self.kind {
-            // Metadata is excluded, because all nodes wait for its changes.
-            FrameKind::Append
-                if request.entries.is_empty() && self.group != RaftGroupId::METADATA =>
-            {
-                FrameKind::Commit
-            }
-            kind => kind,
-        };
-        let sent = self
-            .connection()
-            .send(kind, self.group, self.append_stream, body)
-            .await;
-        let timeout = self.timeout;
-        let peer = self.link.peer;
-        self.window.push_back(Box::pin(async move {
-            let response = match sent {
-                Ok(response) => response.within(timeout).await,
-                Err(error) => Err(error),
-            };
-            let reply = response
-                .and_then(|body| Reply::decode(body).map_err(|_| ConnectionError::Broken(peer)));
-            (bytes, reply)
-        }));
-    }
-
-    fn connection(&self) -> &PeerConnection {
-        match self.kind {
-            FrameKind::Append => &self.link.data,
-            _ => &self.link.control,
-        }
     }
 }
 

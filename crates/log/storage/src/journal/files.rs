@@ -7,7 +7,7 @@ use super::JournalFile;
 use super::handle::Journal;
 use super::mutation::{Change, Released};
 use super::release::entries_in;
-use super::shared::{FullCallback, GrowthCallback};
+use super::shared::{CompletedCallback, FullCallback, GrowthCallback};
 use super::table::FileState;
 use crate::entry::Completion;
 use crate::error::StorageError;
@@ -122,6 +122,11 @@ impl Journal {
     /// space. It can be set once.
     pub(crate) fn on_full(&self, callback: Box<dyn Fn() -> bool + Send + Sync>) {
         let _ = self.shared.on_full.set(FullCallback(callback));
+    }
+
+    /// Sets or replaces the callback that runs after the completions of each write, on the thread of the writer.
+    pub(crate) fn on_completed(&self, callback: Box<dyn Fn() + Send>) {
+        *self.shared.on_completed.lock() = Some(CompletedCallback(callback));
     }
 
     /// Bytes written since the start.

@@ -39,6 +39,14 @@ pub(crate) struct Journal {
     queue: QueueSender,
 }
 
+/// When a sleeping writer starts to write a change.
+#[derive(Clone, Copy, Debug)]
+enum Start {
+    Now,
+    /// With the next change, or at [`Journal::start_write`].
+    Deferred,
+}
+
 impl Journal {
     /// Reads the stored data, cuts off an incomplete last write, and durably records the end of the journal.
     pub(crate) fn open(
@@ -80,7 +88,31 @@ impl Journal {
 
     /// Adds entries that continue the log or replace its end.
     pub(crate) fn append(&self, group: RaftGroupId, entries: Vec<LogEntry>, done: Completion) {
-        let unsent = self.mutate(group, done, |group, index| {
+        self.append_with(group, entries, done, Start::Now);
+    }
+
+    /// Like [`Journal::append`], but does not wake the writer.
+    pub(crate) fn append_deferred(
+        &self,
+        group: RaftGroupId,
+        entries: Vec<LogEntry>,
+        done: Completion,
+    ) {
+        self.append_with(group, entries, done, Start::Deferred);
+    }
+
+    pub(crate) fn start_write(&self) {
+        self.queue.wake();
+    }
+
+    fn append_with(
+        &self,
+        group: RaftGroupId,
+        entries: Vec<LogEntry>,
+        done: Completion,
+        start: Start,
+    ) {
+        let unsent = self.mutate_with(group, done, start, |group, index| {
             check_append(group.id, index, &entries)?;
             if entries.is_empty() {
                 return Ok(Change::Barrier);
@@ -350,11 +382,21 @@ impl Journal {
         self.submit(Change::ShutDown, done);
     }
 
-    /// Changes the index of the group and queues the change, both under the lock of the group.
     fn mutate(
         &self,
         group: RaftGroupId,
         done: Completion,
+        change: impl FnOnce(&Arc<Group>, &mut GroupIndex) -> Result<Change, StorageError>,
+    ) -> Unsent {
+        self.mutate_with(group, done, Start::Now, change)
+    }
+
+    /// Changes the index of the group and queues the change, both under the lock of the group.
+    fn mutate_with(
+        &self,
+        group: RaftGroupId,
+        done: Completion,
+        start: Start,
         change: impl FnOnce(&Arc<Group>, &mut GroupIndex) -> Result<Change, StorageError>,
     ) -> Unsent {
         let group = self.shared.group_or_new(group);
@@ -365,21 +407,24 @@ impl Journal {
             change(&group, &mut index)
         };
         // If it is dropped, its completion runs, so this must not happen under the lock.
-        self.send(change.unwrap_or_else(Change::Refused), done)
+        self.send(change.unwrap_or_else(Change::Refused), done, start)
     }
 
     pub(super) fn submit(&self, change: Change, done: Completion) {
-        drop(self.send(change, done));
+        drop(self.send(change, done, Start::Now));
     }
 
     /// Queues a change, or returns it if the writer has ended.
-    fn send(&self, change: Change, done: Completion) -> Unsent {
+    fn send(&self, change: Change, done: Completion, start: Start) -> Unsent {
         self.shared.start_waiting();
         let mutation = Mutation {
             change,
             done: Done::new(done),
         };
-        let unsent = self.queue.send(mutation);
+        let unsent = match start {
+            Start::Now => self.queue.send(mutation),
+            Start::Deferred => self.queue.push(mutation),
+        };
         if unsent.is_some() {
             self.shared.stop_waiting(false);
         }

@@ -52,14 +52,23 @@ pub(super) enum Received {
 impl QueueSender {
     /// Queues the change, or returns it if the receiver has ended.
     pub(super) fn send(&self, mutation: Mutation) -> Option<Mutation> {
+        let unsent = self.push(mutation);
+        self.wake();
+        unsent
+    }
+
+    /// Like [`Self::send`], but a sleeping receiver continues to sleep.
+    pub(super) fn push(&self, mutation: Mutation) -> Option<Mutation> {
         let mut state = self.0.state.lock();
         if state.is_closed {
             return Some(mutation);
         }
         state.mutations.push_back(mutation);
-        drop(state);
-        self.0.changed.notify_one();
         None
+    }
+
+    pub(super) fn wake(&self) {
+        self.0.changed.notify_one();
     }
 }
 

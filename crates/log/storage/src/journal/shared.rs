@@ -32,6 +32,8 @@ pub(crate) struct Shared {
     pub(crate) on_growth: OnceLock<GrowthCallback>,
     /// Called to free space when the disk is full.
     pub(crate) on_full: OnceLock<FullCallback>,
+    /// Called after the completions of each write.
+    pub(super) on_completed: Mutex<Option<CompletedCallback>>,
     /// When the oldest unfinished change was submitted, or when its write began.
     waiting_since: Mutex<Option<Duration>>,
     /// The writer waits for free disk space.
@@ -55,6 +57,8 @@ pub(crate) struct GrowthCallback(pub(crate) Box<dyn Fn(u64) + Send + Sync>);
 
 pub(crate) struct FullCallback(pub(crate) Box<dyn Fn() -> bool + Send + Sync>);
 
+pub(super) struct CompletedCallback(pub(super) Box<dyn Fn() + Send>);
+
 pub(crate) type FailureCallback = Box<dyn FnOnce(&StorageError) + Send>;
 
 impl Shared {
@@ -77,6 +81,7 @@ impl Shared {
             failure: FailureLatch::default(),
             on_growth: OnceLock::new(),
             on_full: OnceLock::new(),
+            on_completed: Mutex::new(None),
             waiting_since: Mutex::new(None),
             lacks_space: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
@@ -181,6 +186,12 @@ impl std::fmt::Debug for GrowthCallback {
 impl std::fmt::Debug for FullCallback {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("FullCallback")
+    }
+}
+
+impl std::fmt::Debug for CompletedCallback {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("CompletedCallback")
     }
 }
 

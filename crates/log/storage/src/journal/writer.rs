@@ -232,6 +232,9 @@ impl Writer {
             };
             mutation.done.complete(outcome);
         }
+        if let Some(callback) = &*self.shared.on_completed.lock() {
+            (callback.0)();
+        }
     }
 
     fn process_alone(&mut self, mutation: Mutation) {
