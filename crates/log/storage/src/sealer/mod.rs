@@ -14,6 +14,7 @@
 
 mod cleaning;
 mod leftovers;
+mod pacer;
 mod pressure;
 mod release;
 mod reseal;
@@ -28,6 +29,7 @@ use flotilla_types::{LogIndex, RaftGroupId};
 use crate::engine::Engine;
 use crate::error::StorageError;
 use crate::sealer::leftovers::LeftoverBatch;
+use crate::sealer::pacer::Pacer;
 use crate::sealer::release::Release;
 use crate::sealer::run::{Demand, Gathered};
 use crate::sealer_queue::SealerTask;
@@ -43,6 +45,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(crate) struct Sealer {
     engine: Arc<Engine>,
+    pacer: Pacer,
     batch: LeftoverBatch,
     /// Leftover runs, by group and first index, that have become large enough for a segment.
     reseal: BTreeSet<(RaftGroupId, LogIndex)>,
@@ -78,6 +81,7 @@ impl Sealer {
             last_look_at_spares: engine.clock.now(),
             lacks_spare: false,
             engine,
+            pacer: Pacer::default(),
             batch: LeftoverBatch::default(),
             reseal: BTreeSet::new(),
             dropped_leftover_bytes: 0,
@@ -90,21 +94,14 @@ impl Sealer {
         }
     }
 
-    /// Runs until the sealer is stopped. While the journal is well below its limit, the sealer pauses as long as it
-    /// has worked, so that producers and consumers have priority.
+    /// Runs until the sealer is stopped.
     pub(crate) fn run(mut self) {
         let engine = Arc::clone(&self.engine);
         let sealer_queue = &engine.sealer_queue;
-        let config = &engine.config;
-        let hurry = config.journal_bytes_kept.midpoint(config.journal_bytes_max);
         while !sealer_queue.is_stopped() {
-            let started = engine.clock.now();
+            self.pacer.begin(&engine);
             match self.step() {
-                Outcome::Worked => {
-                    if engine.journal.bytes() < hurry {
-                        sealer_queue.pause(engine.clock.now().saturating_sub(started));
-                    }
-                }
+                Outcome::Worked => self.pacer.pause_after_step(&engine),
                 Outcome::Idle => sealer_queue.wait(POLL_INTERVAL),
                 Outcome::Failed => sealer_queue.pause(RETRY_DELAY),
             }

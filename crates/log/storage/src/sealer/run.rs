@@ -123,6 +123,7 @@ impl Sealer {
             if last >= run.last || bytes >= bytes_max {
                 break;
             }
+            self.pacer.pause_in_segment(&self.engine);
             chunk = read_chunk(&self.engine, log, last.next(), run.last)?;
             if chunk.is_empty() {
                 return Ok(());
