@@ -226,6 +226,8 @@ impl Node {
         let config = RaftConfig {
             birth_patience_ms: 1_000,
             image_entries: 30,
+            // Groups must become idle in the short pauses of a run.
+            stay_active_ms: 500,
             ..RaftConfig::default()
         };
         let machine = Arc::clone(&self.machine);

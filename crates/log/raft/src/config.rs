@@ -28,6 +28,9 @@ pub struct RaftConfig {
     /// How long a group must have no activity before its timers are stopped. Milliseconds; default 250. `None`
     /// keeps all timers running.
     pub quiesce_after_ms: Option<u64>,
+    /// A limited number of partitions that are written again within this time stay active for this long after each write.
+    /// Milliseconds; default 5,000.
+    pub stay_active_ms: u64,
     /// Maximum rate, for all groups together, at which this node reads entries from disk and sends them to
     /// followers that catch up. While the node is overloaded, the rate falls to as little as a sixth. It is never
     /// less than twice the rate at which the node receives new data. Bytes per second; 0 means no limit; default
@@ -47,6 +50,7 @@ impl Default for RaftConfig {
             save_interval_ms: 1_000,
             image_entries: 1_000,
             quiesce_after_ms: Some(250),
+            stay_active_ms: 5_000,
             catch_up_bytes_per_second: 32 << 20,
         }
     }

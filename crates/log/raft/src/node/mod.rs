@@ -10,6 +10,7 @@ mod maintenance;
 mod peers;
 mod quiesce;
 mod rebuild;
+mod recent_writes;
 mod replacement;
 mod replication;
 mod silence;

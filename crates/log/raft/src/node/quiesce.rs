@@ -9,7 +9,9 @@ use futures::StreamExt;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::RaftNode;
+use super::recent_writes::RecentWrites;
 use crate::group::{Group, QuietClaim, UNCONFIRMED_MAX};
+use crate::replica::Replica;
 
 /// Interval at which a node checks its groups.
 const ROUND: Duration = Duration::from_millis(250);
@@ -25,19 +27,22 @@ const WAKING_MAX: usize = 64;
 impl RaftNode {
     pub(super) fn start_quiescing(self: &Arc<Self>) {
         if let Some(idle_timeout) = self.config.quiesce_after() {
-            let quiescing = run(Arc::downgrade(self), idle_timeout);
+            let recent_writes =
+                RecentWrites::new(Duration::from_millis(self.config.stay_active_ms));
+            let quiescing = run(Arc::downgrade(self), idle_timeout, recent_writes);
             self.tasks.lock().spawn(quiescing);
         }
     }
 }
 
 /// Runs until the node is dropped.
-async fn run(node: Weak<RaftNode>, idle_timeout: Duration) {
+async fn run(node: Weak<RaftNode>, idle_timeout: Duration, recent_writes: RecentWrites) {
     let mut rounds = interval(ROUND);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut watch = Watch {
         idle_timeout,
         idle_since: BTreeMap::new(),
+        recent_writes,
         claimed_at: Instant::now(),
     };
     loop {
@@ -52,6 +57,7 @@ struct Watch {
     idle_timeout: Duration,
     /// The last entry of each idle group that this node leads, and the time since which it has been the last.
     idle_since: BTreeMap<RaftGroupId, (u64, Instant)>,
+    recent_writes: RecentWrites,
     /// When the claims of all idle groups were last repeated.
     claimed_at: Instant,
 }
@@ -72,8 +78,9 @@ impl Watch {
             self.claimed_at = Instant::now();
             let groups = &node.groups;
             self.idle_since.retain(|id, _| groups.get(*id).is_some());
+            self.recent_writes.retain(|id| groups.get(id).is_some());
         }
-        let reachable = node.responsive_peers();
+        let (reachable, now) = (node.responsive_peers(), Instant::now());
         let (mut pending, mut waking) = (Vec::new(), Vec::new());
         for replica in node.groups.all() {
             let group = replica.group();
@@ -81,6 +88,8 @@ impl Watch {
                 continue;
             }
             let proposals = group.proposals();
+            let stays_active = matches!(replica, Replica::Partition(_))
+                && self.recent_writes.observe(group.id, proposals, now);
             let Some((claim, followers)) = group.quiet_claim(&reachable) else {
                 self.idle_since.remove(&group.id);
                 if group.is_quiet() {
@@ -95,7 +104,7 @@ impl Watch {
             let is_due = if group.is_quiet() {
                 claims_anew
             } else {
-                self.has_been_idle(&claim)
+                self.has_been_idle(&claim) && !stays_active
             };
             if is_due {
                 pending.push(Pending {

@@ -389,6 +389,7 @@ fn raft(checked: &Checked) -> Result<RaftConfig, ConfigError> {
         save_interval_ms: checked.get(&settings::RAFT_SAVE_INTERVAL_MS),
         image_entries: checked.get(&settings::RAFT_IMAGE_ENTRIES),
         quiesce_after_ms: checked.get(&settings::RAFT_QUIESCE_AFTER_MS),
+        stay_active_ms: RaftConfig::default().stay_active_ms,
         catch_up_bytes_per_second: checked.get(&settings::RAFT_CATCH_UP_BYTES_PER_SECOND),
     })
 }

@@ -269,7 +269,8 @@ settings! {
     RAFT_QUIESCE_AFTER_MS: NumberOrOff = NumberOrOff(Number::milliseconds(100, HOUR_MS)),
         "raft.quiesce_after_ms", default Some(&"250"),
         "Time without activity after which a Raft group becomes idle. The timers and heartbeats of an idle group \
-         stop, so it uses almost no CPU time. \"off\" keeps all groups active.";
+         stop, so it uses almost no CPU time. On each node, up to 32 partitions that are written repeatedly stay active \
+         for at least 5 seconds after a write. \"off\" keeps all groups active.";
 
     RAFT_CATCH_UP_BYTES_PER_SECOND: Number = Number::bytes(0, TIB),
         "raft.catch_up_bytes_per_second", default Some(&"33554432"),
