@@ -16,7 +16,7 @@ use flotilla_client::{
 use flotilla_identity::ApiKey;
 use flotilla_ingress::{Authenticator, Callers, ScramKey};
 use flotilla_kafka::{KafkaConfig, KafkaServer};
-use flotilla_local::LocalBroker;
+use flotilla_local::{Append, Appender, Appending, LocalBroker};
 use flotilla_net::RemoteCertificate;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::metadata_server::{Metadata, MetadataServer};
@@ -112,7 +112,28 @@ impl Authenticator for Everyone {
 
 struct EmptyCluster;
 
-impl LocalBroker for EmptyCluster {}
+impl LocalBroker for EmptyCluster {
+    fn appending(&self) -> Appending {
+        Appending {
+            appender: Box::new(Self),
+            work: Box::pin(std::future::pending()),
+        }
+    }
+}
+
+impl Appender for EmptyCluster {
+    fn append<'a>(
+        &'a mut self,
+        _: &'a Principal,
+        appends: Vec<Append>,
+    ) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
+        for append in appends {
+            let error = ApiError::new(ErrorCode::UnknownTopic, "there is no such topic");
+            append.reply.send(Err(error));
+        }
+        Box::pin(std::future::ready(()))
+    }
+}
 
 #[tonic::async_trait]
 impl Metadata for EmptyCluster {

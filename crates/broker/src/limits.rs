@@ -42,6 +42,8 @@ pub(crate) const GRPC_CONCURRENT_STREAMS_MAX: u32 = 1_024;
 pub(crate) const NODE_PRODUCE_BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
 /// Maximum number of requests in flight on one produce stream.
 pub(crate) const PRODUCE_STREAM_IN_FLIGHT_MAX: usize = 256;
+/// Maximum number of batches in flight on one connection of a Kafka producer. Further ones wait.
+pub(crate) const KAFKA_BATCHES_IN_FLIGHT_MAX: usize = 4_096;
 /// Maximum time that a fetch request can wait for records, in milliseconds.
 pub(crate) const FETCH_WAIT_MS_MAX: u32 = 60_000;
 

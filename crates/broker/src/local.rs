@@ -2,12 +2,17 @@
 
 use std::sync::Arc;
 
-use flotilla_local::LocalBroker;
+use flotilla_local::{Appending, LocalBroker};
 
 use crate::api::Api;
+use crate::api::records::LocalAppender;
 
 pub(crate) struct LocalInterface {
     pub(crate) api: Arc<Api>,
 }
 
-impl LocalBroker for LocalInterface {}
+impl LocalBroker for LocalInterface {
+    fn appending(&self) -> Appending {
+        LocalAppender::open(&self.api.produce)
+    }
+}

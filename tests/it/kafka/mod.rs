@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod groups;
+mod produce;
 pub(crate) mod protocol;
 mod requests;
 pub(crate) mod security;

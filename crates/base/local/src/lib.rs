@@ -5,7 +5,12 @@
 
 mod append;
 
-pub use append::{Append, AppendOrder};
+pub use append::{
+    Append, AppendOrder, AppendReceipt, AppendReply, Appender, Appending, PendingAppend,
+};
 
 /// The broker of this process.
-pub trait LocalBroker: Send + Sync + 'static {}
+pub trait LocalBroker: Send + Sync + 'static {
+    /// For a new connection. This is cheap, and needs no authentication.
+    fn appending(&self) -> Appending;
+}

@@ -145,11 +145,11 @@ impl Node {
         loop {
             // The partition may be moved while the request waits.
             self.require_existing(located)?;
-            let located = &self.located_now(located);
             let leads = |partition: &Partition| partition.is_leader();
             if let Some(partition) = self.raft.partition(located.group).filter(leads) {
                 return Ok(LeaderLocation::Here(partition));
             }
+            let located = &self.located_now(located);
             if !self.has_replica(located) {
                 let replica = self.route_to_replica(located, forwarding).await;
                 return replica.map(LeaderLocation::At);

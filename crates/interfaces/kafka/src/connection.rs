@@ -1,10 +1,12 @@
 //! One connection. Requests are handled one after the other, so that an offset commit never overtakes an earlier one.
-//! Only a record batch does not wait until the one before it is stored.
+//! Only a record batch does not wait until the one before it is stored. One task reads, appends and writes.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use flotilla_local::{Appender, Appending};
 use flotilla_net::ConnectionHandle;
 use flotilla_net::limits::UNAUTHENTICATED_MS_MAX;
 use flotilla_net::memory::budget;
@@ -16,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::codec::frame::{FrameError, Frames};
 use crate::handlers::{self, Outcome, PendingResponse};
 use crate::limits::KAFKA_REQUEST_BYTES_MAX;
+use crate::repoll::repoll;
 use crate::session::Session;
 
 /// Maximum number of requests without a response. Further ones are read later. Kafka's producers have 5.
@@ -32,16 +35,37 @@ pub(crate) async fn serve<S>(stream: S, session: Arc<Session>, stop: &Cancellati
 where
     S: AsyncRead + AsyncWrite,
 {
-    let (input, output) = tokio::io::split(Box::pin(stream));
+    let Appending { appender, work } = session.local.appending();
+    let stream = Box::pin(stream);
+    let serving = pin!(async {
+        tokio::select! {
+            biased;
+            () = work => {}
+            () = exchange(stream, &session, appender, stop) => {}
+        }
+    });
+    repoll(serving).await;
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite,
+    session: &Arc<Session>,
+    appender: Box<dyn Appender>,
+    stop: &CancellationToken,
+) {
+    let (input, output) = tokio::io::split(stream);
     let (queue, pending) = mpsc::channel(IN_FLIGHT_MAX);
-    let reading = read(input, &session, queue, stop);
-    let writing = write(output, &session, pending);
+    // Each poll of a token takes its lock, so connections do not share one.
+    let stop = stop.child_token();
+    let reading = read(input, session, appender, queue, &stop);
+    let writing = write(output, session, pending);
     tokio::pin!(reading, writing);
     tokio::select! {
+        biased;
+        () = stays_unauthenticated(session) => {}
         // The requests before the end still get their responses.
         () = &mut reading => writing.await,
         () = &mut writing => {}
-        () = stays_unauthenticated(&session) => {}
     }
 }
 
@@ -58,12 +82,16 @@ async fn stays_unauthenticated(session: &Session) {
 async fn read(
     input: impl AsyncRead + Unpin,
     session: &Arc<Session>,
+    mut appender: Box<dyn Appender>,
     queue: mpsc::Sender<Queued>,
     stop: &CancellationToken,
 ) {
     let mut frames = Frames::new(input, session.config.unfinished_timeout);
     let memory = Arc::new(Semaphore::new(KAFKA_REQUEST_BYTES_MAX));
     frames.is_unauthenticated = true;
+    // Extending a timer is cheaper than a new one for each request.
+    let mut idle = pin!(sleep(session.config.idle_limit));
+    let mut stopped = pin!(stop.cancelled());
     loop {
         if frames.is_unauthenticated {
             // One request at a time. The previous one may have been the last step of SASL.
@@ -75,13 +103,19 @@ async fn read(
             return;
         }
         stop.run_until_cancelled(session.throttle.pause()).await;
-        session.produce_order.lock().on_wait_started(Instant::now());
-        let next = timeout(session.config.idle_limit, frames.next());
-        let next = stop.run_until_cancelled(next).await;
+        let now = Instant::now();
+        session.produce_order.lock().on_wait_started(now);
+        idle.as_mut().reset(now + session.config.idle_limit);
+        let next = tokio::select! {
+            biased;
+            () = &mut stopped => Ok(None),
+            next = frames.next() => next,
+            () = &mut idle => Ok(None),
+        };
         session.produce_order.lock().on_wait_ended(Instant::now());
         let request = match next {
-            Some(Ok(Ok(Some(request)))) => request,
-            Some(Ok(Err(error))) if !matches!(error, FrameError::Io(_)) => {
+            Ok(Some(request)) => request,
+            Err(error) if !matches!(error, FrameError::Io(_)) => {
                 tracing::warn!(client = %session.address, %error, "closed the connection of a client at the port for Kafka's clients");
                 return;
             }
@@ -93,7 +127,7 @@ async fn read(
         else {
             return;
         };
-        match handlers::begin(session, request.clone()).await {
+        match handlers::begin(session, &mut *appender, request.clone()).await {
             Ok(pending) => {
                 if queue.send((pending, share, request)).await.is_err() {
                     return;

@@ -2,10 +2,11 @@
 //!
 //! ```text
 //!   Kafka client ──► connection ──► handlers ──► the public client, on behalf of the caller ──► the node
-//!                     order           one file for each request
+//!                     order           └── produce and fetch: the local interface ────────────────────┘
 //! ```
 //!
-//! `codec` is the wire format, `session` is the state of a connection, and `mapping` translates ACLs, names and settings.
+//! `handlers` has one file for each request, `codec` is the wire format, `session` is the state of a connection, and
+//! `mapping` translates ACLs, names and settings.
 //!
 //! Record batches pass through as they are: Flotilla stores them in Kafka's format. Clients learn the addresses of the
 //! leaders from the metadata, and send their requests there. A node refuses batches for partitions that another one leads.
@@ -20,6 +21,7 @@ mod handlers;
 mod limits;
 mod mapping;
 mod meters;
+mod repoll;
 mod server;
 mod session;
 

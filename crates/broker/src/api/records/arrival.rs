@@ -13,13 +13,13 @@ use metrics::Gauge;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
+use super::appending::Reply;
 use super::payload;
 use super::retry_gate::Succession;
 
 /// A request that waits for its outcome.
 #[derive(Debug)]
 pub(crate) struct Arrival {
-    pub(crate) correlation_id: u64,
     pub(crate) payload: Payload,
     pub(crate) no_forward: bool,
     pub(crate) kafka_rules: bool,
@@ -32,8 +32,7 @@ pub(crate) struct Arrival {
     pub(crate) last_error: Option<ApiError>,
     /// Released when the outcome is known.
     pub(crate) room: Option<Room>,
-    /// The slot of the request on its stream. It moves to the response.
-    pub(crate) slot: Option<OwnedSemaphorePermit>,
+    pub(crate) reply: Reply,
     /// Marks the pipeline as busy.
     pub(crate) _pipeline: Arc<()>,
 }
@@ -43,6 +42,11 @@ impl Arrival {
     pub(crate) fn age_ms(&self) -> Option<u64> {
         let waited_ms = self.started.elapsed().as_millis() as u64;
         Some(self.first_sent_ms_ago?.saturating_add(waited_ms))
+    }
+
+    /// Releases the memory of the request.
+    pub(crate) fn into_reply(self) -> Reply {
+        self.reply
     }
 
     /// Makes the pipeline respond with `error`. The response is sent in request order.

@@ -1,14 +1,15 @@
 //! Produce and fetch.
 //!
 //! ```text
-//!   ProduceStream ── intake ──┬── pipeline of partition 0 ── submit here, or a stream to the leader
-//!                             └── pipeline of partition 1 ── ...
+//!   ProduceStream ── intake ──┬── dispatch ──┬── pipeline of partition 0 ── submit here, or a stream to the leader
+//!   Kafka's port ── appender ─┘              └── pipeline of partition 1 ── ...
 //!   Fetch ── start (asks the leader for the end of the log) ── reader of this node's replica
 //! ```
 //!
 //! A pipeline preserves the order of the requests of one stream for one partition. There is no order between
 //! different streams.
 
+mod appending;
 mod arrival;
 mod fence;
 mod fetch;
@@ -34,6 +35,7 @@ pub(crate) mod surplus_limit;
 mod unknown_producer;
 mod validation;
 
+pub(crate) use appending::LocalAppender;
 pub(crate) use fetch::{FetchResponses, FetchService};
 pub(crate) use fetch_route::FetchRoute;
 pub(crate) use list_offsets::{list_offsets, offset_at_leader};

@@ -19,17 +19,16 @@ use flotilla_protocol::{ApiError, OffsetRange, v1};
 use flotilla_raft::{AppendChain, AppendError, Partition, ProposeError};
 use flotilla_state::partition::Rejection;
 use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicName};
-use futures::future::BoxFuture;
-use futures::stream::FuturesOrdered;
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
+use futures::future::{BoxFuture, ready};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use super::appending::{Finished, InFlight, Recipient};
 use super::arrival::Arrival;
 use super::forward::Forward;
-use super::intake::ResponseSender;
 use super::produce::ProduceService;
-use super::response::{Outcome, Response, Stored, not_checked_in_time, timed_out};
+use super::response::{Outcome, Stored, not_checked_in_time, timed_out};
 use super::retry_gate::RetryGate;
 use super::submission::{Submission, SubmitError};
 use super::unknown_producer::UnknownProducer;
@@ -55,11 +54,10 @@ pub(crate) struct Pipeline {
     origin: Origin,
     share: Share,
     key: PipelineKey,
-    responses: ResponseSender,
+    recipient: Recipient,
     /// Requests to process before newly received ones.
     backlog: VecDeque<Arrival>,
-    /// In request order.
-    in_flight: FuturesOrdered<BoxFuture<'static, Finished>>,
+    in_flight: InFlight,
     /// The leader that the requests in flight were sent to.
     target: Option<Target>,
     forward: Option<Forward>,
@@ -69,25 +67,20 @@ pub(crate) struct Pipeline {
     gate: RetryGate,
 }
 
-struct Finished {
-    arrival: Arrival,
-    outcome: Outcome,
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Target {
     leader: NodeId,
     epoch: LeaderEpoch,
 }
 
-type InFlight = BoxFuture<'static, Outcome>;
+type PendingOutcome = BoxFuture<'static, Outcome>;
 
 impl Pipeline {
     pub(crate) fn new(
         service: &ProduceService,
         origin: Origin,
         key: PipelineKey,
-        responses: ResponseSender,
+        recipient: Recipient,
     ) -> Self {
         Self {
             node: Arc::clone(&service.node),
@@ -95,9 +88,9 @@ impl Pipeline {
             share: origin.share(),
             origin,
             key,
-            responses,
+            recipient,
             backlog: VecDeque::new(),
-            in_flight: FuturesOrdered::new(),
+            in_flight: InFlight::default(),
             target: None,
             forward: None,
             chain: AppendChain::default(),
@@ -109,7 +102,7 @@ impl Pipeline {
     pub(crate) async fn run(mut self, mut arrivals: mpsc::Receiver<Arrival>) {
         let mut more = true;
         while more || !self.in_flight.is_empty() || !self.backlog.is_empty() {
-            if self.responses.is_closed() {
+            if self.recipient.is_closed() {
                 return;
             }
             if let Some(arrival) = self.backlog.pop_front() {
@@ -118,7 +111,7 @@ impl Pipeline {
             }
             tokio::select! {
                 biased;
-                Some(finished) = self.in_flight.next() => self.on_finished(finished).await,
+                Some(finished) = self.in_flight.next_finished() => self.on_finished(finished).await,
                 arrival = arrivals.recv(), if more => match arrival {
                     Some(arrival) => self.start(arrival).await,
                     None => more = false,
@@ -130,7 +123,7 @@ impl Pipeline {
     async fn on_finished(&mut self, finished: Finished) {
         if matches!(finished.outcome, Outcome::Elsewhere(_)) {
             let mut all = VecDeque::from([finished]);
-            while let Some(finished) = self.in_flight.next().await {
+            while let Some(finished) = self.in_flight.next_finished().await {
                 all.push_back(finished);
             }
             self.settle(all).await;
@@ -151,10 +144,7 @@ impl Pipeline {
             self.chain = AppendChain::default();
         }
         match self.try_start(&arrival).await {
-            Ok(Started::InFlight(outcome)) => {
-                let finished = outcome.map(|outcome| Finished { arrival, outcome });
-                self.in_flight.push_back(finished.boxed());
-            }
+            Ok(Started::InFlight(outcome)) => self.in_flight.push(arrival, outcome),
             Ok(Started::NoRoom) => self.wait_for_room(arrival).await,
             Ok(Started::OtherTarget) => {
                 let all = self.drain().await;
@@ -167,10 +157,7 @@ impl Pipeline {
                 all.push_back(Finished { arrival, outcome });
                 self.settle(all).await;
             }
-            Err(outcome) => {
-                let finished = async move { Finished { arrival, outcome } };
-                self.in_flight.push_back(finished.boxed());
-            }
+            Err(outcome) => self.in_flight.push(arrival, ready(outcome).boxed()),
         }
     }
 
@@ -187,10 +174,10 @@ impl Pipeline {
         };
         let node = self.node.clone();
         tokio::select! {
-            Some(finished) = self.in_flight.next() => self.on_finished(finished).await,
+            Some(finished) = self.in_flight.next_finished() => self.on_finished(finished).await,
             _ = has_room => {}
             () = node.stop.cancelled() => {}
-            () = self.responses.closed() => {}
+            () = self.recipient.closed() => {}
             () = sleep_until(deadline) => {}
         }
     }
@@ -199,7 +186,7 @@ impl Pipeline {
     /// and returns the others.
     async fn drain(&mut self) -> VecDeque<Finished> {
         let mut all = VecDeque::new();
-        while let Some(finished) = self.in_flight.next().await {
+        while let Some(finished) = self.in_flight.next_finished().await {
             if all.is_empty() && !matches!(finished.outcome, Outcome::Elsewhere(_)) {
                 self.respond(finished).await;
             } else {
@@ -247,16 +234,9 @@ impl Pipeline {
         self.send_response(finished.arrival, result).await;
     }
 
-    async fn send_response(&mut self, mut arrival: Arrival, result: Result<Stored, ApiError>) {
-        let response = Response {
-            correlation_id: arrival.correlation_id,
-            partition: Some(self.key.index),
-            result,
-            _slot: arrival.slot.take(),
-        };
-        drop(arrival);
-        // If the client has disconnected, the pipeline ends.
-        let _ = self.responses.send(Ok(response)).await;
+    async fn send_response(&mut self, arrival: Arrival, result: Result<Stored, ApiError>) {
+        let reply = arrival.into_reply();
+        reply.send(Some(self.key.index), result).await;
     }
 
     async fn try_start(&mut self, arrival: &Arrival) -> Result<Started, Outcome> {
@@ -314,7 +294,7 @@ impl Pipeline {
         arrival: &Arrival,
         located: &Arc<Located>,
         partition: Partition,
-    ) -> Result<InFlight, Outcome> {
+    ) -> Result<PendingOutcome, Outcome> {
         if self.node.room() == RecordRoom::DiskFull {
             return Err(Outcome::Failed(errors::disk_full(self.node.id)));
         }
@@ -392,7 +372,7 @@ impl Pipeline {
         arrival: &Arrival,
         located: &Located,
         leader: NodeId,
-    ) -> Result<InFlight, Outcome> {
+    ) -> Result<PendingOutcome, Outcome> {
         if !self.is_open_to(leader) {
             self.forward = None;
             let opened = timeout_at(
@@ -435,7 +415,7 @@ impl Pipeline {
 }
 
 enum Started {
-    InFlight(InFlight),
+    InFlight(PendingOutcome),
     /// This node cannot accept more records until it has caught up.
     NoRoom,
     /// The leader, or the stream to it, differs from the one that the requests in flight were sent to.

@@ -14,8 +14,9 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
+use super::appending::OnFull;
 use super::fence::Fence;
-use super::intake::{Intake, OnFull};
+use super::intake::Intake;
 use super::paced::{admit_call, throttle_ms};
 use super::submission::Submission;
 use super::validation::SchemasInForce;

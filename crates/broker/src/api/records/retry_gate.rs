@@ -56,8 +56,8 @@ struct ClosedGate {
 
 /// The properties of a request that determine whether it is behind an earlier one.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Succession {
-    arrived: Instant,
+pub(crate) struct Succession {
+    pub(super) arrived: Instant,
     relation: Relation,
     retries: Retries,
     /// Whether an earlier request for the partition had no response when this one arrived.
@@ -165,19 +165,27 @@ impl Succession {
             Some(false) => Relation::Independent,
             None => Relation::Unstated(Fingerprint::of(payload)),
         };
-        let retries = match payload {
-            _ if !request.kafka_rules => Retries::Native,
-            Some(Payload::Batch(batch))
-                if BatchFormat::peek(batch).is_some_and(BatchFormat::has_producer) =>
-            {
-                Retries::KafkaIdempotent
-            }
-            _ => Retries::Kafka,
+        let retries = match request.kafka_rules {
+            true => Retries::of_kafka(payload),
+            false => Retries::Native,
         };
         Self {
             arrived,
             relation,
             retries,
+            is_pipelined: false,
+        }
+    }
+
+    /// For a batch from the local interface.
+    pub(super) fn of_kafka(payload: &Payload, after_previous: bool, arrived: Instant) -> Self {
+        Self {
+            arrived,
+            relation: match after_previous {
+                true => Relation::AfterPrevious,
+                false => Relation::Independent,
+            },
+            retries: Retries::of_kafka(Some(payload)),
             is_pipelined: false,
         }
     }
@@ -190,6 +198,19 @@ impl Succession {
             }
             ErrorCode::BatchTooLarge => self.retries == Retries::KafkaIdempotent,
             _ => code.is_retryable(),
+        }
+    }
+}
+
+impl Retries {
+    fn of_kafka(payload: Option<&Payload>) -> Self {
+        match payload {
+            Some(Payload::Batch(batch))
+                if BatchFormat::peek(batch).is_some_and(BatchFormat::has_producer) =>
+            {
+                Self::KafkaIdempotent
+            }
+            _ => Self::Kafka,
         }
     }
 }

@@ -80,6 +80,9 @@ impl<S: AsyncRead + Unpin> Frames<S> {
 
     /// Receives until there are so many bytes. Returns false at the end of the stream.
     async fn fill(&mut self, bytes: usize) -> Result<bool, FrameError> {
+        if self.received.len() >= bytes {
+            return Ok(true);
+        }
         let unfinished_timeout = self.unfinished_timeout;
         let filling = async {
             while self.received.len() < bytes {
@@ -138,6 +141,18 @@ mod tests {
             }
             assert!(frames.next().await.unwrap().is_none());
         }
+    }
+
+    #[tokio::test]
+    async fn large_request_ends_at_its_length() {
+        let large = vec![7; LARGE_BYTES];
+        let prefix = (LARGE_BYTES as u32).to_be_bytes();
+        let sent = [&prefix[..], &large, &prefix, &large, &[0, 0, 0, 2], b"no"].concat();
+        let mut frames = Frames::new(&sent[..], TIMEOUT);
+        for expected in [&large[..], &large, b"no"] {
+            assert_eq!(frames.next().await.unwrap().unwrap(), expected);
+        }
+        assert!(frames.next().await.unwrap().is_none());
     }
 
     #[tokio::test]

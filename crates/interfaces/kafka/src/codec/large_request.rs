@@ -29,15 +29,18 @@ pub(super) async fn read(
     let mut lease = budget().requests.reserve(length, connection.as_ref()).await;
     lease.settle(length);
     // The buffer of the connection would keep this size while the client is idle.
-    let mut request = BytesMut::with_capacity(length);
+    let mut request = BytesMut::with_capacity(length + 1);
     request.put(received.split_to(length.min(received.len())));
     let reading = async move {
         while request.len() < length {
-            let missing = length - request.len();
+            // A read that does not fill its buffer shows that the socket is empty, which saves the next system call.
+            let missing = length + 1 - request.len();
             if stream.read_buf(&mut (&mut request).limit(missing)).await? == 0 {
                 return Ok(None);
             }
         }
+        received.extend_from_slice(&request[length..]);
+        request.truncate(length);
         // A produce request waits for the disks now. The client decides how long other requests wait.
         if request.starts_with(&PRODUCE_KEY) || length < ORDINARY_BYTES {
             lease.detach();

@@ -29,6 +29,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_client::{Client, ClientError};
+use flotilla_local::Appender;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
@@ -83,6 +84,7 @@ struct Call {
 /// Starts to handle a request. Batches are sent in the order of these calls.
 pub(crate) async fn begin(
     session: &Arc<Session>,
+    appender: &mut dyn Appender,
     request: Bytes,
 ) -> Result<PendingResponse, FatalRequestError> {
     let mut request = Reader::new(request);
@@ -112,7 +114,7 @@ pub(crate) async fn begin(
     request.set_flexible(facts.is_flexible(version));
     request.end()?;
     if facts.api == Api::Produce {
-        let sent = produce::send(&call, &mut request).boxed().await?;
+        let sent = produce::send(&call, appender, &mut request).boxed().await?;
         return Ok(async move { sent.outcome(&call).await }.boxed());
     }
     Ok(async move { call.handle(request).await }.boxed())

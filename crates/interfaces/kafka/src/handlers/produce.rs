@@ -5,10 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_batch::BatchFormat;
 use flotilla_client::{
-    BatchOrder, BatchReceipt, ClientError, ErrorCode, Offset, PartitionIndex, SentBatch, Timestamp,
-    TopicName,
+    ApiError, ClientError, ErrorCode, Offset, PartitionIndex, Timestamp, TopicName,
 };
 use flotilla_ingress::told_errors;
+use flotilla_local::{Append, AppendOrder, AppendReceipt, AppendReply, Appender, PendingAppend};
 use tokio::time::Instant;
 
 use super::response_error::ResponseError;
@@ -31,8 +31,11 @@ const BEHIND_FAILED_BATCH: &str = "the batch was not stored, because an earlier 
 /// A request whose batches are in flight.
 pub(super) struct Sent {
     acks: i16,
-    topics: Partitions<(i32, Turn, Result<SentBatch, ResponseError>)>,
+    topics: Partitions<SentBatch>,
 }
+
+/// The partition of a batch, and the batch in flight or the reason why it was refused.
+type SentBatch = (i32, Turn, Result<PendingAppend, ResponseError>);
 
 /// A batch that is refused before it reaches the broker.
 fn unsupported(error: KafkaError, message: &str) -> ResponseError {
@@ -55,7 +58,11 @@ fn refused(error: ClientError) -> ResponseError {
     error
 }
 
-pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, FatalRequestError> {
+pub(super) async fn send(
+    call: &Call,
+    appender: &mut dyn Appender,
+    request: &mut Reader,
+) -> Result<Sent, FatalRequestError> {
     let transactional_id = request.nullable_string()?;
     let acks = request.i16()?;
     let timeout_ms = request.i32()?;
@@ -89,31 +96,53 @@ pub(super) async fn send(call: &Call, request: &mut Reader) -> Result<Sent, Fata
             "acks must be 0, 1 or all",
         )),
     };
-    let order = &call.session.produce_order;
+    let topics = append_all(call, appender, topics, timeout, request_error).await;
+    Ok(Sent { acks, topics })
+}
+
+/// Passes all batches that are not refused here to the broker, in one call.
+async fn append_all(
+    call: &Call,
+    appender: &mut dyn Appender,
+    topics: Partitions<(i32, Option<Bytes>)>,
+    timeout: Duration,
+    request_error: Option<(KafkaError, &str)>,
+) -> Partitions<SentBatch> {
+    let caller = call.session.caller().await;
+    let caller = caller.map_err(|error| refused(error).code);
+    let mut appends = Vec::new();
     let mut sent = Vec::with_capacity(topics.len());
     for (topic, batches) in topics {
-        let name = topic_name(call, &topic).await;
+        let name = match &caller {
+            Ok(caller) => topic.name(call, &caller.client, KafkaError::of).await,
+            Err(error) => Err(*error),
+        };
+        let (mut order, now) = (call.session.produce_order.lock(), Instant::now());
         let mut partitions = Vec::with_capacity(batches.len());
         for (index, batch) in batches {
             let batch = batch.unwrap_or_default();
-            let mut turn = order
-                .lock()
-                .on_batch((&topic, index), &batch, Instant::now());
-            let outcome = match (&request_error, &name, turn.order) {
+            let mut turn = order.on_batch((&topic, index), &batch, now);
+            let prepared = match (&request_error, &name, turn.order) {
                 (Some((error, message)), _, _) => Err(ResponseError::new(*error, *message)),
                 (None, Err(error), _) => Err(ResponseError::new(*error, "there is no such topic")),
                 (None, Ok(_), Err(error)) => Err(ResponseError::new(error, BEHIND_FAILED_BATCH)),
-                (None, Ok(name), Ok(order)) => {
-                    send_batch(call, (name, index), batch, timeout, order).await
-                }
+                (None, Ok(name), Ok(order)) => prepare(name, index, batch, timeout, order),
             };
-            let error = outcome.as_ref().err().map(|error| error.code);
-            order.lock().on_started(&mut turn, error);
+            let outcome = prepared.map(|(append, pending)| {
+                appends.push(append);
+                pending
+            });
+            order.on_started(&mut turn, outcome.as_ref().err().map(|error| error.code));
             partitions.push((index, turn, outcome));
         }
         sent.push((topic, partitions));
     }
-    Ok(Sent { acks, topics: sent })
+    if let Ok(caller) = &caller
+        && !appends.is_empty()
+    {
+        appender.append(&caller.principal, appends).await;
+    }
+    sent
 }
 
 /// Returns the error for all batches if the request would wait too long. Fails if the connection is beyond a quota.
@@ -122,7 +151,7 @@ async fn await_turn(
     bytes: usize,
     timeout: Option<Duration>,
 ) -> Result<Option<ResponseError>, ClientError> {
-    if call.client().await.is_err() {
+    if call.session.caller().await.is_err() {
         // Each partition gets this error.
         return Ok(None);
     }
@@ -134,19 +163,13 @@ async fn await_turn(
     Ok(admitted.await.err().map(refused))
 }
 
-async fn topic_name(call: &Call, topic: &TopicKey) -> Result<TopicName, KafkaError> {
-    let client = call.client().await.map_err(|error| refused(error).code)?;
-    topic.name(call, &client, KafkaError::of).await
-}
-
-async fn send_batch(
-    call: &Call,
-    destination: (&TopicName, i32),
+fn prepare(
+    topic: &TopicName,
+    index: i32,
     batch: Bytes,
     timeout: Duration,
-    order: BatchOrder,
-) -> Result<SentBatch, ResponseError> {
-    let (name, index) = destination;
+    order: AppendOrder,
+) -> Result<(Append, PendingAppend), ResponseError> {
     let format = BatchFormat::peek(&batch)
         .ok_or_else(|| unsupported(KafkaError::INVALID_RECORD, "the record batch is incomplete"))?;
     if !format.has_supported_magic() {
@@ -164,17 +187,22 @@ async fn send_batch(
     let index = u32::try_from(index).map_err(|_| {
         ResponseError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION, "unknown partition")
     })?;
-    let writer = call.session.writer().await.map_err(refused)?;
-    let place = (name, PartitionIndex::new(index));
-    let sent = writer.send_for_kafka(place, batch, timeout, order).await;
-    sent.map_err(refused)
+    let (reply, pending) = AppendReply::channel();
+    let append = Append {
+        topic: topic.clone(),
+        partition: PartitionIndex::new(index),
+        batch,
+        timeout,
+        order,
+        reply,
+    };
+    Ok((append, pending))
 }
 
-fn log_start_of(receipt: &Result<BatchReceipt, ClientError>) -> Option<Offset> {
+fn log_start_of(receipt: &Result<AppendReceipt, ApiError>) -> Option<Offset> {
     match receipt {
         Ok(receipt) => receipt.log_start,
-        Err(ClientError::Api(error)) => error.offsets().map(|offsets| offsets.log_start),
-        Err(_) => None,
+        Err(error) => error.offsets().map(|offsets| offsets.log_start),
     }
 }
 
@@ -189,12 +217,9 @@ impl Sent {
             for (index, turn, sent) in batches {
                 let (log_start, stored) = match sent {
                     Ok(sent) => {
-                        let receipt = sent.receipt().await;
+                        let receipt = sent.wait().await;
                         let log_start = log_start_of(&receipt);
-                        (
-                            log_start,
-                            receipt.map(|receipt| receipt.batch).map_err(refused),
-                        )
+                        (log_start, receipt.map_err(|error| refused(error.into())))
                     }
                     Err(refused) => (None, Err(refused)),
                 };

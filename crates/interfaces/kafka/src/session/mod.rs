@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_client::{ApiError, BatchWriter, Client, ClientError, ErrorCode, Principal};
+use flotilla_client::{ApiError, Client, ClientError, ErrorCode, Principal};
 use flotilla_ingress::{
     Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
 };
@@ -61,7 +61,6 @@ struct State {
     credentials: Credentials,
     expected: Expected,
     caller: Option<(Instant, Arc<CallerClient>)>,
-    writer: Option<Arc<BatchWriter>>,
 }
 
 impl Credentials {
@@ -111,7 +110,6 @@ impl Session {
                 credentials,
                 expected: Expected::default(),
                 caller: None,
-                writer: None,
             }),
         }
     }
@@ -193,25 +191,9 @@ impl Session {
         };
         let caller = entered.map_err(to_client_error)?;
         let mut state = self.state.lock();
-        let is_same = state
-            .caller
-            .as_ref()
-            .is_some_and(|(_, current)| Arc::ptr_eq(current, &caller));
-        if !is_same {
-            state.writer = None;
-        }
         state.credentials = credentials;
         state.caller = Some((Instant::now(), Arc::clone(&caller)));
         Ok(caller)
-    }
-
-    pub(crate) async fn writer(&self) -> Result<Arc<BatchWriter>, ClientError> {
-        let client = self.client().await?;
-        let mut state = self.state.lock();
-        let writer = state
-            .writer
-            .get_or_insert_with(|| Arc::new(client.batch_writer()));
-        Ok(Arc::clone(writer))
     }
 }
 

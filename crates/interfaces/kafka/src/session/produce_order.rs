@@ -14,7 +14,7 @@ use std::hash::{BuildHasher, Hash, RandomState};
 use std::time::Duration;
 
 use flotilla_batch::BatchFormat;
-use flotilla_client::BatchOrder;
+use flotilla_local::AppendOrder;
 use tokio::time::Instant;
 
 use crate::codec::errors::KafkaError;
@@ -53,7 +53,7 @@ pub(crate) struct Turn {
     has_producer: bool,
     is_sent: bool,
     /// How to send the batch, or the error with which to refuse it.
-    pub(crate) order: Result<BatchOrder, KafkaError>,
+    pub(crate) order: Result<AppendOrder, KafkaError>,
 }
 
 /// The batches for one partition, of which none may overtake another.
@@ -115,8 +115,8 @@ impl ProduceOrder {
                 self.must_close |= failure.is_old(now);
                 Err(failure.refusal)
             }
-            None if run.sent > 0 => Ok(BatchOrder::AfterPrevious),
-            None => Ok(BatchOrder::Independent),
+            None if run.sent > 0 => Ok(AppendOrder::AfterPrevious),
+            None => Ok(AppendOrder::Independent),
         };
         Turn {
             partition,
@@ -247,7 +247,7 @@ mod tests {
     use super::*;
 
     const TIMED_OUT: Option<KafkaError> = Some(KafkaError::REQUEST_TIMED_OUT);
-    const REFUSED: Result<BatchOrder, KafkaError> = Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
+    const REFUSED: Result<AppendOrder, KafkaError> = Err(KafkaError::NOT_LEADER_OR_FOLLOWER);
 
     struct Connection {
         order: ProduceOrder,
@@ -266,7 +266,7 @@ mod tests {
         fn after_failure() -> (Self, Turn) {
             let mut connection = Self::new();
             let (first, second) = (connection.send(1), connection.send(2));
-            assert_eq!(second.order, Ok(BatchOrder::AfterPrevious));
+            assert_eq!(second.order, Ok(AppendOrder::AfterPrevious));
             connection.respond(&first, TIMED_OUT);
             (connection, second)
         }
@@ -294,10 +294,10 @@ mod tests {
         let (mut connection, second) = Connection::after_failure();
         assert_eq!(connection.send(3).order, REFUSED);
         let other_partition = connection.order.on_batch(1, &[3; 100], connection.now);
-        assert_eq!(other_partition.order, Ok(BatchOrder::Independent));
-        assert_eq!(connection.send(1).order, Ok(BatchOrder::Independent));
+        assert_eq!(other_partition.order, Ok(AppendOrder::Independent));
+        assert_eq!(connection.send(1).order, Ok(AppendOrder::Independent));
         connection.respond(&second, TIMED_OUT);
-        assert_eq!(connection.send(2).order, Ok(BatchOrder::AfterPrevious));
+        assert_eq!(connection.send(2).order, Ok(AppendOrder::AfterPrevious));
     }
 
     #[test]
@@ -310,7 +310,7 @@ mod tests {
         assert_eq!(third.order, REFUSED);
         connection.respond(&third, REFUSED.err());
         connection.wait(TRANSIT_MAX);
-        assert_eq!(connection.send(4).order, Ok(BatchOrder::Independent));
+        assert_eq!(connection.send(4).order, Ok(AppendOrder::Independent));
     }
 
     #[test]
@@ -327,7 +327,7 @@ mod tests {
         let mut connection = Connection::new();
         for batch in 1..4 {
             let turn = connection.send(batch);
-            assert_eq!(turn.order, Ok(BatchOrder::Independent));
+            assert_eq!(turn.order, Ok(AppendOrder::Independent));
             connection.respond(&turn, TIMED_OUT);
         }
     }
@@ -337,6 +337,6 @@ mod tests {
         let mut connection = Connection::new();
         let (first, _second) = (connection.send(1), connection.send(2));
         connection.respond(&first, Some(KafkaError::INVALID_RECORD));
-        assert_eq!(connection.send(3).order, Ok(BatchOrder::AfterPrevious));
+        assert_eq!(connection.send(3).order, Ok(AppendOrder::AfterPrevious));
     }
 }
