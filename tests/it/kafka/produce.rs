@@ -57,7 +57,7 @@ async fn each_partition_of_a_request_has_its_own_outcome() {
     let mut huge = batch("record").to_vec();
     huge.resize(17 << 20, 0);
     let response = connection
-        .ask(VERSION, &request_for(0..1, &huge.into()))
+        .ask(VERSION, &request_for(0..1, &Bytes::from(huge)))
         .await;
     let refused = &response.responses[0].partition_responses[0];
     assert_eq!(refused.error_code, MESSAGE_TOO_LARGE, "{refused:?}");
