@@ -50,6 +50,14 @@ impl Machine {
         }
     }
 
+    /// Unlike [`Self::applied`], this does not copy the membership of a partition.
+    fn applied_id(&self) -> Option<RaftLogId> {
+        match self {
+            Self::Partition(cell) => cell.applied_id(),
+            Self::Metadata(_) | Self::Coordinator(_) => self.applied().0,
+        }
+    }
+
     fn apply(&self, id: RaftLogId, payload: &Payload) -> io::Result<Reply> {
         match self {
             Self::Partition(cell) => cell.apply(id, payload),
@@ -140,7 +148,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
         let mut replies = Vec::new();
-        let (mut applied, _) = self.machine.applied();
+        let mut applied = self.machine.applied_id();
         while let Some(entry) = entries.next().await {
             let (entry, responder) = entry?;
             if self.gaps == Gaps::Refused {

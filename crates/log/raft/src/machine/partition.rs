@@ -180,6 +180,10 @@ impl PartitionCell {
         (inner.applied, inner.membership.clone())
     }
 
+    pub(super) fn applied_id(&self) -> Option<RaftLogId> {
+        self.inner.read().applied
+    }
+
     /// Calls `decide` with the state as of the last applied entry, for decisions of the leader.
     pub(crate) fn with_state<R>(&self, decide: impl FnOnce(&PartitionState) -> R) -> R {
         decide(&RwLockReadGuard::map(self.inner.read(), |inner| {

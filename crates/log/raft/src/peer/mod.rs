@@ -35,6 +35,9 @@ mod server;
 mod trust;
 mod wire;
 
+#[cfg(test)]
+mod append_run_test;
+
 pub(crate) use absence::{Absences, Attendance};
 pub(crate) use affiliation::{Acquaintance, Standing};
 pub(crate) use clocks::Clocks;

@@ -11,7 +11,7 @@ use crate::health::write_pressure::WritePressure;
 /// Inside a segment, the sealer works at least this long between two pauses.
 const BURST_MIN: Duration = Duration::from_millis(1);
 /// Maximum pause inside a segment. The tables cannot be reopened, and no journal file is released, before its end.
-const PAUSE_MAX: Duration = Duration::from_millis(10);
+const DELAY_MAX: Duration = Duration::from_millis(10);
 /// How many times longer than the work a pause inside a segment is, while the journal is far from its limit.
 const RELAXED_RATIO: u32 = 3;
 
@@ -32,7 +32,7 @@ impl Pacer {
         if worked >= BURST_MIN && engine.pressure.present() == WritePressure::None {
             engine
                 .sealer_queue
-                .pause((worked * pause_ratio(engine)).min(PAUSE_MAX));
+                .pause((worked * pause_ratio(engine)).min(DELAY_MAX));
             self.begin(engine);
         }
     }

@@ -268,3 +268,29 @@ fn writes_wait_on_a_full_disk_and_do_not_fail() {
     storage.close();
     assert_eq!(results.recv_timeout(TIMEOUT), Ok(false), "it says so");
 }
+
+#[test]
+fn deferred_appends_complete_in_order_before_the_listener_is_called() {
+    let dir = tempfile::tempdir().unwrap();
+    let storage = Storage::open(config(dir.path()), Seams::real()).unwrap();
+    let (sender, events) = channel();
+    let listener = sender.clone();
+    storage.on_completed(Box::new(move || {
+        // The writer calls it again when the store is closed.
+        let _ = listener.send(None);
+    }));
+    for group in GROUPS {
+        let log = storage.group(RaftGroupId::new(group)).unwrap();
+        let done = sender.clone();
+        log.append_deferred(
+            entries(group, 1..2, 100),
+            Box::new(move |outcome| done.send(outcome.ok().map(|()| group)).unwrap()),
+        );
+    }
+    storage.start_write();
+    let next = || events.recv_timeout(TIMEOUT).unwrap();
+    let completed = std::iter::repeat_with(next).flatten().take(GROUPS.len());
+    assert!(completed.eq(GROUPS));
+    assert_eq!(events.recv_timeout(TIMEOUT), Ok(None));
+    storage.close();
+}
