@@ -16,7 +16,7 @@ use flotilla_client::{
 use flotilla_identity::ApiKey;
 use flotilla_ingress::{Authenticator, Callers, ScramKey};
 use flotilla_kafka::{KafkaConfig, KafkaServer};
-use flotilla_local::{Append, Appender, Appending, LocalBroker};
+use flotilla_local::{Append, Appender, Appending, LocalBroker, PartitionReader, ReadTarget};
 use flotilla_net::RemoteCertificate;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::metadata_server::{Metadata, MetadataServer};
@@ -113,6 +113,19 @@ impl Authenticator for Everyone {
 struct EmptyCluster;
 
 impl LocalBroker for EmptyCluster {
+    fn open_reader(
+        &self,
+        _: Principal,
+        _: ReadTarget,
+    ) -> Pin<Box<dyn Future<Output = Result<Box<dyn PartitionReader>, ApiError>> + Send + '_>> {
+        Box::pin(async {
+            Err(ApiError::new(
+                ErrorCode::UnknownTopic,
+                "there are no topics",
+            ))
+        })
+    }
+
     fn appending(&self) -> Appending {
         Appending {
             appender: Box::new(Self),

@@ -80,6 +80,8 @@ const _: () = assert!(SCHEMA_VERSIONS_MAX * SCHEMA_BYTES_MAX < GRPC_MESSAGE_BYTE
 const _: () = assert!(METADATA_COMMAND_BYTES_MAX <= BATCH_BYTES_MAX);
 const _: () = assert!(PACKED_BATCH_BYTES_MAX < GRPC_RECEIVED_BYTES_DEFAULT);
 
+/// Maximum size of the batches that a node has read in advance for all Kafka consumers, in bytes.
+pub(crate) const KAFKA_READ_AHEAD_BYTES_MAX: usize = 96 << 20;
 /// Maximum time to check a manifest, and to compare it with the cluster, in milliseconds.
 pub(crate) const MANIFEST_PLAN_MS_MAX: u64 = 300_000;
 /// Maximum number of partitions that a describe or metadata request gets again, because it repeats the name of a topic.

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
-use flotilla_local::{Appending, LocalBroker};
+use flotilla_local::{Appending, LocalBroker, PartitionReader, ReadTarget};
+use flotilla_protocol::ApiError;
+use flotilla_types::Principal;
+use futures::future::BoxFuture;
 
 use crate::api::Api;
-use crate::api::records::LocalAppender;
+use crate::api::records::{FetchService, LocalAppender};
 
 pub(crate) struct LocalInterface {
     pub(crate) api: Arc<Api>,
@@ -14,5 +17,14 @@ pub(crate) struct LocalInterface {
 impl LocalBroker for LocalInterface {
     fn appending(&self) -> Appending {
         LocalAppender::open(&self.api.produce)
+    }
+
+    fn open_reader(
+        &self,
+        caller: Principal,
+        target: ReadTarget,
+    ) -> BoxFuture<'_, Result<Box<dyn PartitionReader>, ApiError>> {
+        let service = FetchService::new(Arc::clone(&self.api.node));
+        Box::pin(async move { service.open_local(caller, target).await })
     }
 }

@@ -4,13 +4,26 @@
 //! same. The interface authenticates the caller, and the broker trusts the principal that it is given.
 
 mod append;
+mod read;
+
+use flotilla_protocol::ApiError;
+use flotilla_types::Principal;
+use futures::future::BoxFuture;
 
 pub use append::{
     Append, AppendOrder, AppendReceipt, AppendReply, Appender, Appending, PendingAppend,
 };
+pub use read::{LogOffsets, PartitionReader, ReadLimits, ReadResult, ReadTarget};
 
 /// The broker of this process.
 pub trait LocalBroker: Send + Sync + 'static {
     /// For a new connection. This is cheap, and needs no authentication.
     fn appending(&self) -> Appending;
+
+    /// Opens a reader of this node's replica. Fails if the node has none, or if the start offset is outside the log.
+    fn open_reader(
+        &self,
+        caller: Principal,
+        target: ReadTarget,
+    ) -> BoxFuture<'_, Result<Box<dyn PartitionReader>, ApiError>>;
 }

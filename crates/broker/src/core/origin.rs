@@ -182,6 +182,12 @@ impl Origin {
         }
     }
 
+    /// Lets reads use a copy if there is no majority, and records that in `copy_note`.
+    pub(crate) fn accepting_copy(mut self, copy_note: CopyNote) -> Self {
+        self.copy_note = Some(copy_note);
+        self
+    }
+
     pub(crate) fn copy_note(&self) -> Option<CopyNote> {
         self.copy_note.clone()
     }

@@ -10,3 +10,10 @@ pub(crate) const KAFKA_TOPIC_CHANGES_MAX: usize = 8;
 pub(crate) const KAFKA_ACL_FILTERS_MAX: usize = 1_000;
 /// Maximum size of the error messages in one response to a Kafka client, in bytes. Further errors have only their code.
 pub(crate) const KAFKA_ERROR_MESSAGES_BYTES_MAX: usize = 256 << 10;
+/// Maximum number of partitions in the fetch session of a Kafka consumer. A consumer with more sends full requests.
+pub(crate) const KAFKA_SESSION_PARTITIONS_MAX: usize = 10_000;
+/// Maximum number of partitions that a node keeps between the fetches of all Kafka consumers. With less than 2 GiB of memory,
+/// it keeps one for each 16 KiB.
+pub(crate) const KAFKA_KEPT_PARTITIONS_MAX: usize = 131_072;
+/// Time after which the unused reader of a Kafka consumer may be closed, in milliseconds.
+pub(crate) const KAFKA_READER_IDLE_MS_MAX: u64 = 10_000;

@@ -9,12 +9,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_local::{PartitionReader, ReadTarget};
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::fetch_client::FetchClient;
 use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, v1};
 use flotilla_raft::Partition;
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::{ErrorCode, NodeId, Offset, TopicName};
+use flotilla_types::{ErrorCode, NodeId, Offset, Principal, TopicName};
 use futures::{Stream, StreamExt, TryStreamExt};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
@@ -24,9 +25,10 @@ use super::list_offsets::{list_offsets, offset_at_leader, offset_in};
 use super::lost_position;
 use super::paced::PacedFetch;
 use super::plain_responses::PlainResponses;
-use super::reader::{Reader, Span};
+use super::reader::{LocalReader, Reader, Span};
 use super::relay::relay;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::copy_note::CopyNote;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
@@ -54,6 +56,43 @@ impl FetchService {
         options: &FetchOptions,
         origin: &Origin,
     ) -> Result<FetchResponses, ApiError> {
+        let (located, partition) = self.find_replica(options, origin).await?;
+        let Some(partition) = partition else {
+            return self.forward(request, &located, options, origin).await;
+        };
+        let span = self.span(&partition, &located, options, origin).await?;
+        let name = options.name.clone();
+        let reader = Reader::new(self.node.clone(), partition, located, options, span, origin);
+        Ok(self.while_allowed(reader.into_stream(), origin, &name))
+    }
+
+    /// Opens a reader of the local interface. Its client must find a node with a replica itself.
+    pub(crate) async fn open_local(
+        &self,
+        caller: Principal,
+        target: ReadTarget,
+    ) -> Result<Box<dyn PartitionReader>, ApiError> {
+        let copy_note = CopyNote::default();
+        // The interface applies the quota.
+        let origin = Origin::of_interface(caller, None).accepting_copy(copy_note.clone());
+        majority::require_registered(&self.node, &origin).await?;
+        self.node.require_current_rules(&origin)?;
+        let options = FetchOptions::local(target);
+        let found = self.find_replica(&options, &origin).await;
+        let (located, partition) = found.map_err(|error| copy_note.qualify(error))?;
+        let partition = partition.ok_or_else(errors::replica_moved)?;
+        let span = self.span(&partition, &located, &options, &origin).await?;
+        let node = Arc::clone(&self.node);
+        let reader = LocalReader::new(node, partition, located, &options, span, origin);
+        Ok(Box::new(reader))
+    }
+
+    /// Checks access, and finds the partition. The replica is `None` if only other nodes can serve it.
+    async fn find_replica(
+        &self,
+        options: &FetchOptions,
+        origin: &Origin,
+    ) -> Result<(Located, Option<Partition>), ApiError> {
         self.node.meters.fetch_requests.increment(1);
         self.node.refuse_when_stopping()?;
         let topic = Resource::Topic(options.name.as_str());
@@ -61,19 +100,14 @@ impl FetchService {
         let located = self.locate(options).await?;
         lost_position::refuse(&self.node.state(), &located, options)?;
         if !self.node.has_replica(&located) {
-            return self.forward(request, &located, options, origin).await;
+            return Ok((located, None));
         }
         let opened = self.node.wait_opened(&located);
         let partition = timeout_at(Instant::now() + LEADER_TIMEOUT, opened)
             .await
             .map_err(|_| errors::no_leader(&located.name, located.index))??;
-        if partition.lacks_records() {
-            return self.forward(request, &located, options, origin).await;
-        }
-        let span = self.span(&partition, &located, options, origin).await?;
-        let name = options.name.clone();
-        let reader = Reader::new(self.node.clone(), partition, located, options, span, origin);
-        Ok(self.while_allowed(reader.into_stream(), origin, &name))
+        let is_complete = !partition.lacks_records();
+        Ok((located, is_complete.then_some(partition)))
     }
 
     /// Returns the responses in the format that the client has requested.
@@ -350,7 +384,11 @@ async fn leader_of(node: &Node, located: &Located) -> Result<NodeId, ApiError> {
     )
 }
 
-fn check_start(start: Offset, log_start: Offset, log_end: Offset) -> Result<(), ApiError> {
+pub(super) fn check_start(
+    start: Offset,
+    log_start: Offset,
+    log_end: Offset,
+) -> Result<(), ApiError> {
     if (log_start..=log_end).contains(&start) {
         return Ok(());
     }

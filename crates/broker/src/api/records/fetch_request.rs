@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flotilla_local::ReadTarget;
 use flotilla_protocol::limits::{FETCH_BYTES_DEFAULT, PACKED_BATCH_BYTES_MAX};
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_types::limits::FETCH_BYTES_MAX;
@@ -72,6 +73,26 @@ impl FetchOptions {
             accepts_gaps: request.accepts_gaps || request.plain_records,
             last_recovery: request.last_recovery,
         })
+    }
+
+    /// For a reader of the local interface, which gets the size of each read from its caller.
+    pub(crate) fn local(target: ReadTarget) -> Self {
+        Self {
+            name: target.topic,
+            topic: target.topic_id,
+            index: target.partition,
+            start: OffsetSpec::Offset(target.start),
+            bytes_max: FETCH_BYTES_DEFAULT,
+            wait: Duration::ZERO,
+            // Otherwise the node would first ask a majority for the end of the log.
+            follow: true,
+            end_offset: None,
+            records_max: None,
+            no_forward: true,
+            plain_records: false,
+            accepts_gaps: true,
+            last_recovery: None,
+        }
     }
 }
 

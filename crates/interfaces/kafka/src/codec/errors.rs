@@ -45,6 +45,8 @@ impl KafkaError {
     pub(crate) const UNKNOWN_PRODUCER_ID: Self = Self(59);
     pub(crate) const NON_EMPTY_GROUP: Self = Self(68);
     pub(crate) const GROUP_ID_NOT_FOUND: Self = Self(69);
+    pub(crate) const FETCH_SESSION_ID_NOT_FOUND: Self = Self(70);
+    pub(crate) const INVALID_FETCH_SESSION_EPOCH: Self = Self(71);
     pub(crate) const FENCED_LEADER_EPOCH: Self = Self(74);
     pub(crate) const UNSUPPORTED_COMPRESSION_TYPE: Self = Self(76);
     pub(crate) const MEMBER_ID_REQUIRED: Self = Self(79);
@@ -53,6 +55,7 @@ impl KafkaError {
     pub(crate) const INVALID_RECORD: Self = Self(87);
     pub(crate) const RESOURCE_NOT_FOUND: Self = Self(91);
     pub(crate) const UNKNOWN_TOPIC_ID: Self = Self(100);
+    pub(crate) const FETCH_SESSION_TOPIC_ID_ERROR: Self = Self(106);
     pub(crate) const UNRELEASED_INSTANCE_ID: Self = Self(111);
     pub(crate) const UNSUPPORTED_ASSIGNOR: Self = Self(112);
 

@@ -7,12 +7,7 @@ use crate::codec::apis::VersionedField;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum TopicKey {
-    Name(String),
-    Id(u128),
-}
+pub(super) use crate::session::topic_ids::TopicKey;
 
 impl TopicKey {
     /// Reads a list of topics, each with a list of partitions. Topics have a name unless they have `topic_id`.

@@ -1,5 +1,6 @@
 //! The state of one connection: who the client is, and its access to the node.
 
+pub(crate) mod fetches;
 pub(crate) mod member_ids;
 pub(crate) mod produce_order;
 pub(crate) mod recoveries;
@@ -22,6 +23,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::KafkaConfig;
+use crate::session::fetches::Fetches;
 use crate::session::member_ids::MemberIds;
 use crate::session::produce_order::ProduceOrder;
 use crate::session::recoveries::KnownRecoveries;
@@ -39,6 +41,7 @@ pub(crate) struct Session {
     pub(crate) local: Arc<dyn LocalBroker>,
     pub(crate) topic_names: TopicNames,
     pub(crate) recoveries: KnownRecoveries,
+    pub(crate) fetches: Fetches,
     pub(crate) member_ids: Arc<MemberIds>,
     pub(crate) produce_order: Mutex<ProduceOrder>,
     pub(crate) throttle: Throttle,
@@ -100,6 +103,7 @@ impl Session {
             local,
             topic_names: TopicNames::default(),
             recoveries: KnownRecoveries::default(),
+            fetches: Fetches::default(),
             redirected_at: Mutex::new(Instant::now()),
             member_ids,
             produce_order: Mutex::default(),

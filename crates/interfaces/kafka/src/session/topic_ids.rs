@@ -18,6 +18,13 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_millis(500);
 const MISS_AGE_MAX: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// A topic as a request refers to it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum TopicKey {
+    Name(String),
+    Id(u128),
+}
+
 pub(crate) const fn to_uuid(id: TopicId) -> u128 {
     PREFIX | id.get() as u128
 }

@@ -29,6 +29,12 @@ impl Partition {
         self.cell.with_state(|state| state.surplus_end(config))
     }
 
+    /// Waits until [`trimmed_to`](Self::trimmed_to) is greater than `offset`, or until the group has stopped.
+    pub async fn wait_trimmed_beyond(&self, offset: Offset) {
+        let mut published = self.cell.watch();
+        let _ = published.wait_for(|now| now.log_start > offset).await;
+    }
+
     /// The clock of this partition. New entries never get an earlier timestamp.
     pub fn clock(&self) -> Timestamp {
         self.cell.with_state(PartitionState::now)

@@ -17,6 +17,8 @@ const READS_AHEAD_BYTES: usize = 4 << 20;
 pub(super) struct Ahead {
     /// Start offset of the next data.
     position: Offset,
+    /// The part of the last read that its caller had no room for.
+    returned: Option<(Batches, Lease)>,
     reads: mpsc::Receiver<(Batches, Lease)>,
     _task: AbortOnDropHandle<()>,
 }
@@ -35,10 +37,10 @@ pub(super) struct AheadPlan {
 impl Ahead {
     /// If a read fails, the data is read again when it is needed, and the error is reported then.
     pub(super) fn start(plan: AheadPlan) -> Self {
-        let count = (READS_AHEAD_BYTES / plan.bytes_max.max(1)).clamp(1, READS_AHEAD);
-        let (output, reads) = mpsc::channel(count);
+        let (output, reads) = mpsc::channel(queued_count(plan.bytes_max));
         Self {
             position: plan.position,
+            returned: None,
             reads,
             _task: AbortOnDropHandle::new(tokio::spawn(plan.read(output))),
         }
@@ -49,10 +51,28 @@ impl Ahead {
         if self.position != position {
             return None;
         }
-        let (read, lease) = self.reads.recv().await?;
+        let (read, lease) = match self.returned.take() {
+            Some(returned) => returned,
+            None => self.reads.recv().await?,
+        };
         self.position = read.next_offset;
         Some((read, lease))
     }
+
+    /// Takes back the end of the data that was taken last, from `position` on.
+    pub(super) fn put_back(&mut self, position: Offset, rest: Batches, lease: Lease) {
+        self.position = position;
+        self.returned = Some((rest, lease));
+    }
+}
+
+/// About the most that an [`Ahead`] holds: the queued reads, the one in progress, and one that was put back.
+pub(super) fn held_bytes_max(bytes_max: usize) -> usize {
+    (queued_count(bytes_max) + 2) * bytes_max
+}
+
+fn queued_count(bytes_max: usize) -> usize {
+    (READS_AHEAD_BYTES / bytes_max.max(1)).clamp(1, READS_AHEAD)
 }
 
 impl AheadPlan {

@@ -5,7 +5,9 @@
 //! A client that stops reading uses the memory of only a few responses, which it takes from the budget of the node.
 
 mod ahead;
+mod local;
 mod memory;
+mod replica;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,13 +25,15 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use self::ahead::{Ahead, AheadPlan};
+pub(crate) use self::local::LocalReader;
 use self::memory::ReadMemory;
+use self::replica::{Served, require_leader, require_readable};
 use super::fetch_request::FetchOptions;
 use super::gaps;
+use crate::core::errors;
 use crate::core::node::{Node, shutting_down};
 use crate::core::origin::Origin;
 use crate::core::router::Located;
-use crate::core::{errors, majority};
 use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 
 /// Maximum time for this replica to catch up with the leader.
@@ -145,11 +149,7 @@ impl Reader {
             return Ok(None);
         }
         self.memory.release();
-        self.node.refuse_when_stopping()?;
-        self.require_replica()?;
-        if self.partition.lacks_records() {
-            return Err(errors::replica_moved());
-        }
+        require_readable(&self.node, &self.located, &self.partition)?;
         if self.partition.high_watermark() <= self.position && !self.is_complete() {
             self.wait_for_records().await?;
         }
@@ -201,17 +201,17 @@ impl Reader {
             End::At(_) => self.wait_for_replica().await,
             // The first response is sent immediately, so that the client learns its position.
             End::Follow(_) if !self.has_responded && self.is_copy => Ok(()),
-            End::Follow(_) if !self.has_responded => self.require_leader(),
+            End::Follow(_) if !self.has_responded => require_leader(&self.node, &self.located),
             End::Follow(_) if self.wait_readable(self.wait).await? => Ok(()),
             End::Follow(_) if lags => {
                 self.waited += self.wait;
                 if self.waited < LAG_TIMEOUT {
-                    self.require_leader()
+                    require_leader(&self.node, &self.located)
                 } else {
                     Err(replica_lags())
                 }
             }
-            End::Follow(_) => self.require_leader(),
+            End::Follow(_) => require_leader(&self.node, &self.located),
             End::AfterWait(_) if lags => self.wait_for_replica().await,
             End::AfterWait(end) => {
                 self.wait_readable(self.wait).await?;
@@ -232,20 +232,6 @@ impl Reader {
         }
     }
 
-    /// Fails if this node knows no leader. It then cannot expect new records, although other nodes may have
-    /// them.
-    fn require_leader(&self) -> Result<(), ApiError> {
-        let leadership = self.node.raft.confirmed_leadership(self.located.group);
-        if leadership.is_some_and(|now| now.leader.is_some()) {
-            return Ok(());
-        }
-        let error = ApiError::new(
-            ErrorCode::LeaderNotAvailable,
-            "this node knows no leader of the partition: continue at another node",
-        );
-        Err(majority::explain(&self.node, self.located.group, error))
-    }
-
     /// Waits until there is a record at the position. Returns false if there is none within `wait`.
     async fn wait_readable(&self, wait: Duration) -> Result<bool, ApiError> {
         let mut state = self.node.watch_state();
@@ -258,22 +244,9 @@ impl Reader {
             _ = deleted => {}
             () = self.partition.wait_stopped() => {}
         }
-        self.node.refuse_when_stopping()?;
-        self.require_replica()?;
+        require_readable(&self.node, &self.located, &self.partition)?;
         // The replica was closed and opened again.
         Err(errors::replica_reopened())
-    }
-
-    /// Fails if the topic was deleted, or if this node's replica is damaged or was moved away.
-    fn require_replica(&self) -> Result<(), ApiError> {
-        self.node.require_existing(&self.located)?;
-        if self.node.raft.is_parked(self.located.group) {
-            return Err(errors::replica_damaged());
-        }
-        if !self.node.raft.has_opened(self.located.group) {
-            return Err(errors::replica_moved());
-        }
-        Ok(())
     }
 
     /// The next batches, and whether there may be gaps in them.
@@ -303,21 +276,18 @@ impl Reader {
         self.records_left = self
             .records_left
             .map(|left| left.saturating_sub(record_count));
-        if let Some(tracer) = &self.node.config.tracer {
-            let (source, offsets) = (
-                (&self.located.name, self.located.index),
-                self.position..read.next_offset,
-            );
-            tracer.on_consumed(source, &read.batches, offsets, began);
-        }
+        let served = Served {
+            batches: &read.batches,
+            offsets: self.position..read.next_offset,
+            record_count,
+            began,
+        };
+        served.record(&self.node, &self.located);
         self.position = read.next_offset;
         self.cursor = read.cursor;
         self.from_log_start = false;
         self.waited = Duration::ZERO;
         let batches: Pieces = read.batches.into_iter().collect();
-        self.node
-            .meters
-            .on_fetched(&self.located.name, record_count, batches.len());
         // Many clients take only the first response.
         if self.has_responded && self.ahead.is_none() && batches.len() >= self.bytes_max / 2 {
             self.read_ahead(log_start);

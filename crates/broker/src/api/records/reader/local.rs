@@ -1,0 +1,267 @@
+//! The reader of the local interface. Its caller keeps it between requests, and waits for many partitions at once.
+
+use std::sync::Arc;
+
+use flotilla_batch::RecordBatch;
+use flotilla_local::{LogOffsets, PartitionReader, ReadLimits, ReadResult};
+use flotilla_net::memory::{Lease, budget};
+use flotilla_protocol::ApiError;
+use flotilla_raft::{Batches, Cursor, Leadership, Partition};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_state::metadata::MetadataState;
+use flotilla_types::Offset;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::time::Instant;
+
+use super::ahead::{Ahead, AheadPlan, held_bytes_max};
+use super::memory::{ReadMemory, bytes_of};
+use super::replica::{Served, require_leader, require_readable};
+use super::{Span, record_count};
+use crate::api::records::fetch::check_start;
+use crate::api::records::fetch_request::FetchOptions;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+use crate::core::router::Located;
+use crate::core::{errors, majority};
+use crate::limits::KAFKA_READ_AHEAD_BYTES_MAX;
+
+/// One permit for each byte. A consumer has a reader for each partition, and need not return to it soon.
+static READ_AHEAD: Semaphore = Semaphore::const_new(KAFKA_READ_AHEAD_BYTES_MAX);
+/// Reading ahead takes at most this fraction of the memory for responses.
+const READ_AHEAD_DIVISOR: usize = 4;
+
+pub(crate) struct LocalReader {
+    node: Arc<Node>,
+    origin: Origin,
+    partition: Partition,
+    located: Located,
+    position: Offset,
+    cursor: Option<Cursor>,
+    /// The end of the log when the reader was opened. This replica may not have all records up to it yet.
+    log_end: Offset,
+    ahead: Option<(Ahead, SemaphorePermit<'static>)>,
+    memory: ReadMemory,
+    has_read: bool,
+    seen: Seen,
+}
+
+/// The state at the start of the last read.
+#[derive(Clone)]
+struct Seen {
+    metadata: watch::Receiver<Arc<MetadataState>>,
+    leadership: Leadership,
+    trimmed_to: Offset,
+}
+
+impl LocalReader {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        partition: Partition,
+        located: Located,
+        options: &FetchOptions,
+        span: Span,
+        origin: Origin,
+    ) -> Self {
+        Self {
+            seen: Seen {
+                metadata: node.watch_state(),
+                leadership: partition.leadership(),
+                trimmed_to: partition.trimmed_to(),
+            },
+            memory: ReadMemory::new(options, &origin),
+            node,
+            origin,
+            partition,
+            located,
+            position: span.start,
+            cursor: None,
+            log_end: span.log_end,
+            ahead: None,
+            has_read: false,
+        }
+    }
+
+    async fn read_available(&mut self, limits: ReadLimits) -> Result<ReadResult, ApiError> {
+        self.seen.metadata.mark_unchanged();
+        self.seen.leadership = self.partition.leadership();
+        self.seen.trimmed_to = self.partition.trimmed_to();
+        self.check()?;
+        let log_start = self.node.log_start(&self.partition, self.located.topic);
+        let log_start = log_start.await?;
+        // Taken before the read, so that a position below it means that the read has left records.
+        let here_end = self.partition.high_watermark();
+        let log_end = here_end.max(self.log_end);
+        check_start(self.position, log_start, log_end)?;
+        let is_copy = majority::missing(&self.node, self.located.group).is_some();
+        let mut batches = Vec::new();
+        if limits.bytes_max > 0 {
+            if self.position < here_end {
+                batches = self.next_batches(limits, log_start).await?.batches;
+            } else if !is_copy {
+                require_leader(&self.node, &self.located)?;
+            }
+        }
+        Ok(ReadResult {
+            batches,
+            next: self.position,
+            log: LogOffsets {
+                log_start,
+                high_watermark: log_end.max(self.position),
+            },
+            is_copy,
+        })
+    }
+
+    /// Repeats the checks of a new fetch. They also apply to batches that were read in advance.
+    fn check(&self) -> Result<(), ApiError> {
+        let (node, located) = (&self.node, &self.located);
+        let topic = Resource::Topic(located.name.as_str());
+        node.allow(&self.origin, AccessAction::Consume, topic)?;
+        require_readable(node, located, &self.partition)?;
+        let state = node.state();
+        let placed = state.placement(located.group);
+        if !placed.is_some_and(|placed| placed.is_hosted_by(node.id)) {
+            return Err(errors::replica_moved());
+        }
+        match self.partition.wait_stopped().now_or_never() {
+            Some(()) => Err(errors::replica_reopened()),
+            None => Ok(()),
+        }
+    }
+
+    async fn next_batches(
+        &mut self,
+        limits: ReadLimits,
+        log_start: Offset,
+    ) -> Result<Batches, ApiError> {
+        let began = Instant::now();
+        let (mut read, mut lease) = self.read_with_memory(limits, log_start).await?;
+        let is_large = bytes_of(&read) >= limits.bytes_target / 2;
+        if let Some(rest) = split_off(&mut read, self.position, limits)?
+            && let Some((ahead, _)) = &mut self.ahead
+        {
+            lease.settle(bytes_of(&rest));
+            ahead.put_back(read.next_offset, rest, lease);
+        }
+        let served = Served {
+            batches: &read.batches,
+            offsets: self.position..read.next_offset,
+            record_count: record_count(&read, self.position)?,
+            began,
+        };
+        served.record(&self.node, &self.located);
+        if read.next_offset > self.position {
+            (self.position, self.cursor) = (read.next_offset, read.cursor);
+        }
+        // Many readers are used only once.
+        if self.has_read && is_large && self.ahead.is_none() {
+            self.read_ahead(limits.bytes_target, log_start);
+        }
+        self.has_read = true;
+        Ok(read)
+    }
+
+    async fn read_with_memory(
+        &mut self,
+        limits: ReadLimits,
+        log_start: Offset,
+    ) -> Result<(Batches, Lease), ApiError> {
+        if let Some((ahead, _)) = &mut self.ahead
+            && let Some(read) = ahead.take(self.position).await
+        {
+            return Ok(read);
+        }
+        self.ahead = None;
+        let wanted = limits.bytes_target.min(limits.bytes_max);
+        let (lease, bytes_max) = loop {
+            if let Some(reserved) = self.memory.reserve(wanted, self.has_read).await {
+                break reserved;
+            }
+        };
+        let read = self
+            .partition
+            .read(self.position, self.cursor, bytes_max, log_start);
+        Ok((read.await.map_err(errors::from_read)?, lease))
+    }
+
+    /// Starts to read up to the current end of the log, if the node has memory to spare.
+    fn read_ahead(&mut self, bytes_max: usize, log_start: Offset) {
+        let end = self.partition.high_watermark();
+        if end <= self.position {
+            return;
+        }
+        let (pool, wanted) = (&budget().responses, held_bytes_max(bytes_max));
+        let used = KAFKA_READ_AHEAD_BYTES_MAX - READ_AHEAD.available_permits();
+        if used + wanted > pool.capacity() / READ_AHEAD_DIVISOR || pool.is_short() {
+            return;
+        }
+        let Ok(permit) = READ_AHEAD.try_acquire_many(u32::try_from(wanted).unwrap_or(u32::MAX))
+        else {
+            return;
+        };
+        let ahead = Ahead::start(AheadPlan {
+            partition: self.partition.clone(),
+            position: self.position,
+            cursor: self.cursor,
+            end,
+            log_start,
+            bytes_max,
+            connection: self.memory.connection.clone(),
+        });
+        self.ahead = Some((ahead, permit));
+    }
+}
+
+impl PartitionReader for LocalReader {
+    fn read(&mut self, limits: ReadLimits) -> BoxFuture<'_, Result<ReadResult, ApiError>> {
+        Box::pin(self.read_available(limits))
+    }
+
+    fn changed(&self) -> BoxFuture<'static, ()> {
+        let (partition, position) = (self.partition.clone(), self.position);
+        let Seen {
+            mut metadata,
+            leadership,
+            trimmed_to,
+        } = self.seen.clone();
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = partition.wait_readable(position) => {}
+                () = partition.wait_trimmed_beyond(trimmed_to) => {}
+                _ = partition.wait_leadership(move |now| *now != leadership) => {}
+                _ = metadata.changed() => {}
+            }
+        })
+    }
+}
+
+/// Removes the batches that exceed the limit from a read that began at `start`, and returns them.
+fn split_off(
+    read: &mut Batches,
+    start: Offset,
+    limits: ReadLimits,
+) -> Result<Option<Batches>, ApiError> {
+    let mut bytes = 0;
+    let fitting = read.batches.iter().take_while(|batch| {
+        bytes += batch.len();
+        bytes <= limits.bytes_max
+    });
+    let count = fitting.count().max(usize::from(limits.needs_progress));
+    if count >= read.batches.len() {
+        return Ok(None);
+    }
+    let rest = Batches {
+        batches: read.batches.split_off(count),
+        cursor: read.cursor.take(),
+        next_offset: read.next_offset,
+        is_compacted: read.is_compacted,
+    };
+    read.next_offset = match read.batches.last() {
+        Some(last) => RecordBatch::parse_trusted(last.clone())?.end_offset(),
+        None => start,
+    };
+    Ok(Some(rest))
+}

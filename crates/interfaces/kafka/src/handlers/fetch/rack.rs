@@ -1,0 +1,36 @@
+//! Sends consumers that name their rack to a replica in that zone (KIP-392).
+
+use flotilla_client::admin::NearReplicas;
+use flotilla_client::{Client, PartitionName};
+
+use crate::handlers::Call;
+use crate::handlers::cluster::read_broker;
+use crate::session::fetches::Source;
+
+/// The source of each partition, in the same order.
+pub(super) async fn sources(
+    call: &Call,
+    client: &Client,
+    rack: &str,
+    names: &[PartitionName],
+) -> Vec<Source> {
+    // If this fails, the client reads from here.
+    let found = client.admin().find_near_replicas(rack, names).await;
+    let NearReplicas {
+        mut nodes,
+        mut cut_off,
+        ..
+    } = found.unwrap_or_default();
+    cut_off.sort_unstable();
+    let config = &call.session.config;
+    let sources = names.iter().map(|name| {
+        let other = nodes.remove(name).filter(|node| node.id != config.node);
+        // The client knows only the nodes that have its listener.
+        match other.and_then(|node| read_broker(node, None, config.listener)) {
+            Some(broker) => Source::Preferred(broker.id),
+            None if cut_off.binary_search(name).is_ok() => Source::CutOff,
+            None => Source::Here,
+        }
+    });
+    sources.collect()
+}
