@@ -156,6 +156,16 @@ impl GroupLog {
         self.engine.journal.read_cached(self.id(), range, bytes_max)
     }
 
+    /// Like [`Self::read_cached`], but a small read may also use the page cache of the journal. It never waits for the disk.
+    pub fn read_quickly(&self, range: Range<LogIndex>, bytes_max: usize) -> Option<Vec<LogEntry>> {
+        let cached = self.read_cached(range.clone(), bytes_max);
+        cached.or_else(|| {
+            self.engine
+                .journal
+                .read_quickly(self.id(), &range, bytes_max)
+        })
+    }
+
     /// Writes the state rows of one call atomically. They are written to their table only when the log is durable
     /// up to `after`, an entry that was already appended. In fact they wait for everything that was submitted
     /// before this call. If `done` is given, the rows are durable when it is called. Otherwise they become durable

@@ -17,6 +17,7 @@
 //! Payloads are opaque. This crate depends neither on the rules of Raft nor on records. [`Storage::close`] ends all
 //! threads that the crate starts.
 
+mod buffers;
 mod clock;
 mod config;
 mod denied;

@@ -9,16 +9,23 @@ use std::sync::Arc;
 
 use flotilla_types::{LogIndex, Term};
 
+use crate::buffers::Packer;
 use crate::engine::Engine;
 use crate::entry::LogEntry;
 use crate::error::StorageError;
 use crate::sealed::{Piece, SealedLog};
+use crate::tables::keys::EntryKey;
 use crate::tables::values::StoredEntry;
-use crate::tables::{EntryScan, TablesError};
+use crate::tables::{EntryFamily, EntryScan, TablesError};
 
 /// Maximum number of attempts if entries move during a read. Each move is a whole segment. If this many attempts
 /// fail, the cause is not a race: an entry is missing.
 const LOOKS_MAX: usize = 8;
+/// A read of this size is taken for a part of a replay.
+const REPLAY_BYTES: Range<usize> = (128 << 10)..usize::MAX;
+/// How far ahead of a replay the disk reads. Each read requests only as much as it has consumed, so a write of the journal
+/// waits behind at most this much for each reader.
+const PREFETCH_DISTANCE_BYTES: u64 = 4 << 20;
 
 /// How many bytes of payloads to read. At least one entry is always read.
 #[derive(Clone, Copy, Debug)]
@@ -158,28 +165,39 @@ impl Reading<'_> {
             group: self.sealed.group,
             range: self.next..end.min(piece.last.next()),
         };
-        let tables = Arc::clone(&self.engine.tables);
-        let mut damaged = None;
-        let scanned = tables.scan(&scan, &mut |key, value| {
-            if key.index != self.next {
+        let (mut packer, mut next, mut bytes) = (Packer::default(), self.next, self.bytes);
+        let scanned = self.engine.tables.scan(&scan, &mut |key, value| {
+            if key.index != next {
                 return ControlFlow::Break(());
             }
-            match StoredEntry::decode(key, value) {
-                Ok(entry) => self.take(entry),
-                Err(error) => {
-                    damaged = Some(error);
-                    ControlFlow::Break(())
-                }
+            let count = usize::try_from(scan.range.end.get() - next.get()).unwrap_or(usize::MAX);
+            let wanted = self.bytes_max.saturating_sub(bytes);
+            let expected = wanted.saturating_add(value.len());
+            packer.push(value, expected.min(count.saturating_mul(value.len())));
+            (next, bytes) = (next.next(), bytes + StoredEntry::payload_bytes(value));
+            if bytes >= self.bytes_max {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
             }
         });
-        let (group, index) = (self.sealed.group, self.next);
-        if let Some(error) = damaged {
-            return Err(StorageError::DamagedEntry {
+        if self.may_exceed && REPLAY_BYTES.contains(&self.bytes_max) {
+            self.prefetch(*piece, self.next..next);
+        }
+        let group = self.sealed.group;
+        for value in packer.finish() {
+            let index = self.next;
+            let decoded = StoredEntry::decode(EntryKey::new(group, index), &value);
+            let entry = decoded.map_err(|error| StorageError::DamagedEntry {
                 group,
                 index,
                 source: Arc::new(error),
-            });
+            })?;
+            if self.take(entry).is_break() {
+                break;
+            }
         }
+        let index = self.next;
         match scanned {
             Err(TablesError::Corrupt(source)) => Err(StorageError::DamagedEntry {
                 group,
@@ -187,6 +205,31 @@ impl Reading<'_> {
                 source,
             }),
             other => Ok(other?),
+        }
+    }
+
+    /// Requests what lies at a fixed distance after the entries that were read. Positions are estimated from the indexes, so
+    /// consecutive reads request consecutive bytes.
+    fn prefetch(&self, mut piece: Piece, read: Range<LogIndex>) {
+        let (first, bytes) = (piece.first.get(), u128::from(piece.bytes));
+        let count = u128::from(piece.last.get() - first + 1);
+        let ahead_of = |index: LogIndex| {
+            (bytes * u128::from(index.get() - first) / count) as u64 + PREFETCH_DISTANCE_BYTES
+        };
+        let (mut start, mut end) = (ahead_of(read.start), ahead_of(read.end));
+        while start < end {
+            if start < piece.bytes && piece.family == EntryFamily::Segments {
+                let last = EntryKey::new(self.sealed.group, piece.last);
+                self.engine
+                    .tables
+                    .prefetch(last, start..end.min(piece.bytes));
+            }
+            start = start.saturating_sub(piece.bytes);
+            end = end.saturating_sub(piece.bytes);
+            match self.sealed.piece_at(piece.last.next()) {
+                Some(next) => piece = next,
+                None => return,
+            }
         }
     }
 

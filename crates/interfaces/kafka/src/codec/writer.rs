@@ -114,6 +114,11 @@ impl Writer {
     /// One byte string that consists of these pieces.
     pub(crate) fn bytes(&mut self, pieces: Vec<Bytes>) {
         self.length(Some(pieces.iter().map(Bytes::len).sum()));
+        let copied = pieces
+            .iter()
+            .map(Bytes::len)
+            .filter(|length| *length <= COPIED_MAX);
+        self.last.reserve(copied.sum());
         for piece in pieces {
             if piece.len() <= COPIED_MAX {
                 self.last.put_slice(&piece);

@@ -463,7 +463,7 @@ pub(crate) async fn read_entries(
     range: std::ops::Range<LogIndex>,
     bytes: usize,
 ) -> io::Result<Vec<LogEntry>> {
-    if let Some(entries) = log.read_cached(range.clone(), bytes) {
+    if let Some(entries) = log.read_quickly(range.clone(), bytes) {
         return Ok(entries);
     }
     let log = log.clone();

@@ -40,11 +40,9 @@ pub trait DiskFile: Debug + Send + Sync {
     /// Writes the parts one after the other, starting at `position`. The slices are consumed.
     fn write_all_at(&self, position: u64, parts: &mut [IoSlice<'_>]) -> io::Result<()>;
     fn read_exact_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<()>;
-    /// Reads `bytes` bytes from `position`. Implementations avoid zeroing the memory first, if possible.
-    fn read_vec_at(&self, position: u64, bytes: usize) -> io::Result<Vec<u8>> {
-        let mut read = vec![0; bytes];
-        self.read_exact_at(position, &mut read)?;
-        Ok(read)
+    /// Like `read_exact_at`, but only from the page cache. Returns false if the read would wait for the disk, or has failed.
+    fn read_cached_at(&self, _position: u64, _buffer: &mut [u8]) -> bool {
+        false
     }
     /// Makes the data durable, and the metadata that is needed to read it.
     fn sync_data(&self) -> io::Result<()>;

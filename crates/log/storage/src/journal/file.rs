@@ -11,6 +11,7 @@ use super::format::{
     Defect, FRAME_HEADER_BYTES, FileHeader, FileSequence, FrameHeader, FrameKind, FrameRecord,
     Generation, PAGE_BYTES, Trailer, WriteNumber, decode_index, encode_index, page_up,
 };
+use crate::buffers::Buffer;
 use crate::disk::DiskFile;
 use crate::entry::EntryKind;
 use crate::error::{Corruption, FileError};
@@ -125,9 +126,18 @@ impl JournalFileHandle {
 
     /// Reads a range of bytes that contains frames.
     pub(crate) fn read_frames(&self, position: u32, bytes: usize) -> Result<Bytes, FileError> {
-        let read = self.file.read_vec_at(u64::from(position), bytes);
-        let read = read.map_err(|error| FileError::new("read", &self.path, error))?;
-        Ok(Bytes::from(read))
+        let mut buffer = Buffer::take(bytes);
+        self.read(u64::from(position), buffer.bytes_mut())?;
+        Ok(buffer.freeze())
+    }
+
+    /// Like `read_frames`, but only from the page cache.
+    pub(crate) fn read_cached_frames(&self, position: u32, bytes: usize) -> Option<Bytes> {
+        let mut buffer = Buffer::take(bytes);
+        let is_read = self
+            .file
+            .read_cached_at(u64::from(position), buffer.bytes_mut());
+        is_read.then(|| buffer.freeze())
     }
 
     /// Checks that the first frame in `bytes` is the expected one, and returns its payload.

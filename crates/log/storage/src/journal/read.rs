@@ -4,23 +4,28 @@
 //! may be reused. Then its checksum does not match and its position in the index has changed, so the reader tries
 //! again. If the position has not changed, the data is damaged.
 
+use std::io::ErrorKind;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_types::{LogId, LogIndex};
+use flotilla_types::{LogId, LogIndex, RaftGroupId};
 
 use super::file::ExpectedFrame;
 use super::format::FileSequence;
 use super::group::{Group, GroupIndex, Place};
+use super::handle::Journal;
 use super::shared::Shared;
 use crate::entry::{EntryKind, LogEntry};
-use crate::error::StorageError;
+use crate::error::{FileError, StorageError};
 
 /// Entries whose frames have a smaller distance than this are read together.
 const GAP_BYTES_MAX: u64 = 4 << 10;
 /// Maximum bytes that are read together.
 const PIECE_BYTES_MAX: u64 = 1 << 20;
+/// Limits of a read on a thread that must not block. It then takes a fraction of a millisecond.
+const QUICK_BYTES_MAX: usize = 256 << 10;
+const QUICK_ENTRIES_MAX: u64 = 64;
 
 /// An entry to be returned, and the location of its payload.
 #[derive(Debug)]
@@ -53,7 +58,7 @@ pub(super) fn read(
 ) -> Result<Vec<LogEntry>, StorageError> {
     loop {
         let plan = plan(&group.index.lock(), &range, bytes_max, Memory::AndDisk);
-        let miss = match fetch(shared, group, plan) {
+        let miss = match fetch(shared, group, plan, Wait::ForDisk) {
             Ok(entries) => return Ok(entries),
             Err(miss) => miss,
         };
@@ -92,6 +97,37 @@ pub(super) fn read_cached(
             Payload::OnDisk { .. } => None,
         });
     Some(entries.collect())
+}
+
+impl Journal {
+    /// Like [`Journal::read`], for a small read that needs no disk access. Returns `None` otherwise, and after any error, which
+    /// a normal read then reports.
+    pub(crate) fn read_quickly(
+        &self,
+        group: RaftGroupId,
+        range: &Range<LogIndex>,
+        bytes_max: usize,
+    ) -> Option<Vec<LogEntry>> {
+        let group = self.shared.group(group)?;
+        let end = range.start.get().saturating_add(QUICK_ENTRIES_MAX + 1);
+        let range = range.start..range.end.min(LogIndex::new(end));
+        let plan = plan(&group.index.lock(), &range, bytes_max, Memory::AndDisk);
+        let on_disk = plan.iter().map(|planned| match planned.payload {
+            Payload::Cached(_) => 0,
+            Payload::OnDisk { bytes, .. } => bytes as usize,
+        });
+        let is_small = on_disk.sum::<usize>() <= QUICK_BYTES_MAX;
+        if !is_small || !(1..=QUICK_ENTRIES_MAX).contains(&(plan.len() as u64)) {
+            return None;
+        }
+        fetch(&self.shared, &group, plan, Wait::Never).ok()
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Wait {
+    Never,
+    ForDisk,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -135,7 +171,12 @@ fn plan(
     plan
 }
 
-fn fetch(shared: &Shared, group: &Group, plan: Vec<Planned>) -> Result<Vec<LogEntry>, Miss> {
+fn fetch(
+    shared: &Shared,
+    group: &Group,
+    plan: Vec<Planned>,
+    wait: Wait,
+) -> Result<Vec<LogEntry>, Miss> {
     let mut entries = Vec::with_capacity(plan.len());
     let mut rest = plan.as_slice();
     while let Some(next) = rest.first() {
@@ -146,7 +187,7 @@ fn fetch(shared: &Shared, group: &Group, plan: Vec<Planned>) -> Result<Vec<LogEn
             }
             Payload::OnDisk { place, .. } => {
                 let piece = Piece::of(rest, *place);
-                piece.read(shared, group, &mut entries)?;
+                piece.read(shared, group, wait, &mut entries)?;
                 piece.planned.len()
             }
         };
@@ -202,6 +243,7 @@ impl<'a> Piece<'a> {
         &self,
         shared: &Shared,
         group: &Group,
+        wait: Wait,
         entries: &mut Vec<LogEntry>,
     ) -> Result<(), Miss> {
         let Some(first) = self.planned.first() else {
@@ -214,9 +256,14 @@ impl<'a> Piece<'a> {
             .map(Arc::clone)
             .ok_or_else(|| self.miss(first, StorageError::Closed))?;
         let bytes = (self.end - self.start) as usize;
-        let piece = handle
-            .read_frames(self.start as u32, bytes)
-            .map_err(|failure| self.miss(first, failure.into()))?;
+        let position = self.start as u32;
+        let piece = match wait {
+            Wait::Never => handle
+                .read_cached_frames(position, bytes)
+                .ok_or_else(|| FileError::new("read", &handle.path, ErrorKind::WouldBlock.into())),
+            Wait::ForDisk => handle.read_frames(position, bytes),
+        };
+        let piece = piece.map_err(|failure| self.miss(first, failure.into()))?;
         for planned in self.planned {
             let Payload::OnDisk { place, bytes } = planned.payload else {
                 continue;

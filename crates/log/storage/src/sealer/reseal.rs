@@ -109,7 +109,7 @@ fn copy(tables: &dyn Tables, id: RaftGroupId, piece: Piece) -> Result<SegmentFil
         if key.index != next {
             return ControlFlow::Break(());
         }
-        outcome = match StoredEntry::decode(key, value) {
+        outcome = match StoredEntry::verify(key, value) {
             Ok(_) => segment.put(key, value),
             Err(error) => Err(TablesError::Corrupt(Arc::new(error))),
         };

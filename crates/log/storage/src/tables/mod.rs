@@ -11,6 +11,7 @@ pub(crate) mod memory;
 mod options;
 pub(crate) mod rocks;
 mod rocks_damage;
+mod rocks_prefetch;
 mod rocks_segment;
 pub(crate) mod values;
 
@@ -105,6 +106,9 @@ pub(crate) trait Tables: Send + Sync {
 
     /// Passes the stored values of one group to `visit` in index order, until it returns `Break`.
     fn scan(&self, scan: &EntryScan, visit: &mut EntryVisitor<'_>) -> Result<(), TablesError>;
+
+    /// A hint that these bytes of the segment that ends with `last` will be scanned soon.
+    fn prefetch(&self, _last: EntryKey, _bytes: Range<u64>) {}
 
     /// Applies changes in order and atomically. `Synced` also syncs earlier changes, even if `changes` is empty.
     fn write(&self, changes: &[Change], durability: Durability) -> Result<(), TablesError>;

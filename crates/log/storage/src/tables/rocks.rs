@@ -18,6 +18,7 @@ use crate::config::StorageConfig;
 use crate::directory_lock::lock_directory;
 use crate::tables::keys::{EntryKey, Family};
 use crate::tables::rocks_damage;
+use crate::tables::rocks_prefetch::SegmentPaths;
 use crate::tables::rocks_segment::RocksSegment;
 use crate::tables::{
     Change, Durability, EntryFamily, EntryScan, EntryVisitor, KeyValue, OpenTables,
@@ -46,6 +47,7 @@ pub(crate) struct RocksTables {
     /// `None` after the tables were closed. A call in progress keeps the database open.
     opened: RwLock<Option<Opened>>,
     segment_options: Options,
+    segment_paths: SegmentPaths,
     sealing_dir: PathBuf,
     is_read_only: bool,
 }
@@ -79,6 +81,7 @@ impl RocksTables {
         Ok(Self {
             opened: RwLock::new(Some(Opened { db, _lock: lock })),
             segment_options: options::family(Family::Segments, &cache),
+            segment_paths: SegmentPaths::default(),
             sealing_dir,
             is_read_only: false,
         })
@@ -101,6 +104,7 @@ impl RocksTables {
         Ok(Self {
             opened: RwLock::new(Some(Opened { db, _lock: lock })),
             segment_options: options::family(Family::Segments, &cache),
+            segment_paths: SegmentPaths::default(),
             sealing_dir: dir.join("sealing"),
             is_read_only: true,
         })
@@ -249,7 +253,7 @@ impl Tables for RocksTables {
         let mut options = bounded(&start, &EntryKey::new(scan.group, scan.range.end).encode());
         // Bulk reads would displace the indexes in the cache. The data is in the page cache anyway.
         options.fill_cache(false);
-        // No `readahead_size`: RocksDB would copy each block through a buffer, and read more than is needed. The kernel reads ahead.
+        // No `readahead_size`: RocksDB would copy each block through a buffer, and read more than is needed. See `prefetch`.
         let mut entries = opened.db.raw_iterator_cf_opt(family, options);
         entries.seek(start);
         while let Some((key, value)) = entries.item() {
@@ -261,6 +265,12 @@ impl Tables for RocksTables {
             entries.next();
         }
         entries.status().map_err(failure)
+    }
+
+    fn prefetch(&self, last: EntryKey, bytes: Range<u64>) {
+        if let Ok(opened) = self.opened() {
+            self.segment_paths.prefetch(&opened.db, last, bytes);
+        }
     }
 
     fn write(&self, changes: &[Change], durability: Durability) -> Result<(), TablesError> {

@@ -48,7 +48,19 @@ impl StoredEntry {
         out.extend_from_slice(&entry.payload);
     }
 
-    pub(crate) fn decode(key: EntryKey, value: &[u8]) -> Result<LogEntry, ValueError> {
+    /// The size of the payload in a value that has not been verified.
+    pub(crate) const fn payload_bytes(value: &[u8]) -> usize {
+        value.len().saturating_sub(Self::HEADER_BYTES)
+    }
+
+    /// The payload is a part of `value`, so it is verified in the buffer that its reader gets.
+    pub(crate) fn decode(key: EntryKey, value: &Bytes) -> Result<LogEntry, ValueError> {
+        let (id, kind) = Self::verify(key, value)?;
+        let payload = value.slice(Self::HEADER_BYTES..);
+        Ok(LogEntry { id, kind, payload })
+    }
+
+    pub(crate) fn verify(key: EntryKey, value: &[u8]) -> Result<(LogId, EntryKind), ValueError> {
         let (header, payload) = value
             .split_first_chunk::<{ Self::HEADER_BYTES }>()
             .ok_or(ValueError::Length(value.len()))?;
@@ -61,11 +73,9 @@ impl StoredEntry {
         }
         let mut term = [0; 8];
         term.copy_from_slice(&covered[2..]);
-        Ok(LogEntry {
-            id: LogId::new(Term::new(u64::from_be_bytes(term)), key.index),
-            kind: EntryKind::from_byte(covered[1]).ok_or(ValueError::Variant(covered[1]))?,
-            payload: Bytes::copy_from_slice(payload),
-        })
+        let id = LogId::new(Term::new(u64::from_be_bytes(term)), key.index);
+        let kind = EntryKind::from_byte(covered[1]).ok_or(ValueError::Variant(covered[1]))?;
+        Ok((id, kind))
     }
 }
 
@@ -244,14 +254,14 @@ mod tests {
             let key = EntryKey::new(id, entry.id.index);
             let mut value = Vec::new();
             StoredEntry::encode(id, &entry, &mut value);
-            let read = StoredEntry::decode(key, &value).unwrap();
+            let read = StoredEntry::decode(key, &Bytes::from(value.clone())).unwrap();
             prop_assert_eq!((read.id, read.kind, &read.payload), (entry.id, entry.kind, &entry.payload));
 
             let neighbour = EntryKey::new(id, LogIndex::new(index ^ 1));
-            prop_assert!(StoredEntry::decode(neighbour, &value).is_err());
+            prop_assert!(StoredEntry::verify(neighbour, &value).is_err());
             let bit = flip.index(value.len() * 8);
             value[bit / 8] ^= 1 << (bit % 8);
-            prop_assert!(StoredEntry::decode(key, &value).is_err());
+            prop_assert!(StoredEntry::verify(key, &value).is_err());
         }
 
         #[test]
@@ -282,7 +292,7 @@ mod tests {
         #[test]
         fn decoders_never_panic(bytes: Vec<u8>) {
             let key = EntryKey::new(RaftGroupId::new(1), LogIndex::new(1));
-            prop_assert!(StoredEntry::decode(key, &bytes).is_err());
+            prop_assert!(StoredEntry::verify(key, &bytes).is_err());
             let _ = decode_identity(&bytes);
             let _ = decode_format_version(&bytes);
             let _ = decode_tombstone(&bytes);

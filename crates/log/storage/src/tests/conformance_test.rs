@@ -305,6 +305,24 @@ fn reads_keep_to_their_budget_and_cross_from_segments_into_the_journal() {
 }
 
 #[test]
+fn a_quick_read_returns_the_right_entries_or_none() {
+    on_both(|rig| {
+        rig.append(7, 1..11, 1_000);
+        rig.seal(7, &[10]);
+        for first in (11..131).step_by(20) {
+            rig.append(7, first..first + 20, 1_000);
+        }
+        let log = rig.group(7);
+        assert_eq!(log.read_quickly(index(1)..index(5), 9_999), None);
+        assert_eq!(log.read_quickly(index(11)..index(131), usize::MAX), None);
+        // Some file systems cannot read without waiting.
+        if let Some(found) = log.read_quickly(index(20)..index(131), 3_500) {
+            assert_eq!(found, entries(7, 20..23, 1_000));
+        }
+    });
+}
+
+#[test]
 fn a_read_of_at_least_an_amount_ends_with_the_entry_that_reaches_it() {
     on_both(|rig| {
         rig.append(7, 1..31, 1_000);
