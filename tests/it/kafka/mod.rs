@@ -1,6 +1,7 @@
 //! The port for Kafka's clients.
 
 mod bad_input;
+mod fetch;
 mod groups;
 mod produce;
 pub(crate) mod protocol;

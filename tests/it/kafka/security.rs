@@ -14,6 +14,7 @@ use kafka_protocol::messages as wire;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use tempfile::TempDir;
 
+use crate::kafka::fetch::fetch_request;
 use crate::kafka::protocol::{Connection, batch, produce, text};
 use crate::security::access::Guarded;
 use crate::support::topics::name;
@@ -162,6 +163,41 @@ async fn an_api_key_works_with_plain_and_scram_until_it_is_deleted() {
     })
     .await;
     assert!(!cluster.nodes()[0].log().contains(&key));
+}
+
+/// Goal: a reader that the connection has kept gives no records after its rule is removed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_session_loses_access_with_its_rule() {
+    let guarded = Guarded::start_with(1, &[("listen.kafka", "")]).await;
+    let operator = guarded.client(&guarded.administrator).await.unwrap();
+    allow(&operator, "key:billing").await;
+    let admin = operator.admin();
+    let rules = || vec!["key:billing consume topic:orders".to_owned()];
+    admin
+        .change_access_rules(rules(), Vec::new())
+        .await
+        .unwrap();
+    let key = admin.create_key("billing").await.unwrap();
+    let mut connection = plain(&guarded.cluster, &key).await.unwrap();
+    assert_eq!(write(&mut connection).await, 0);
+    let opened = connection.ask(12, &fetch_request((0, 0), &[(0, 1)])).await;
+    assert_eq!(opened.responses[0].partitions[0].error_code, 0);
+
+    admin
+        .change_access_rules(Vec::new(), rules())
+        .await
+        .unwrap();
+    assert_eq!(write(&mut connection).await, 0);
+    let next = fetch_request((opened.session_id, 1), &[]);
+    let refused = connection.ask(12, &next).await;
+    let partition = &refused.responses[0].partitions[0];
+    assert_eq!(partition.error_code, TOPIC_AUTHORIZATION_FAILED);
+    assert!(
+        partition
+            .records
+            .as_ref()
+            .is_none_or(|bytes| bytes.is_empty())
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const SEGMENT_FILE_BYTES_MIN: u64 = 200 << 10;
 
 /// Settings that move records from the journal to segments early, and that check stored data often.
-fn small_segments() -> Vec<(&'static str, String)> {
+pub(crate) fn small_segments() -> Vec<(&'static str, String)> {
     let settings = [
         ("storage.journal_file_bytes", 256 << 10),
         ("storage.journal_bytes_max", 1 << 20),
@@ -63,7 +63,7 @@ async fn fill(client: &Client, topic: &TopicName, producer: u32, record_count: u
 }
 
 /// Waits until there are files with segments, and returns them.
-async fn segment_files(node: &Node) -> Vec<PathBuf> {
+pub(crate) async fn segment_files(node: &Node) -> Vec<PathBuf> {
     let directory = node.data_dir().join("tables");
     let is_segment = |path: &PathBuf| {
         let is_large = path
@@ -81,7 +81,7 @@ async fn segment_files(node: &Node) -> Vec<PathBuf> {
 }
 
 /// Flips one bit in the middle of each file.
-fn flip_a_bit(files: &[PathBuf]) {
+pub(crate) fn flip_a_bit(files: &[PathBuf]) {
     for path in files {
         let file = OpenOptions::new()
             .read(true)
