@@ -443,16 +443,21 @@ bench-recovery: build ## Measure the way back after two of three disks with 3 GB
 	@.ci/deps curl
 	@benches/recovery $(DIST)/flotilla
 
-# A separate workspace, so that no other build compiles the client libraries of the other brokers.
-BUILD_COMPARE = $(CARGO) build --locked --profile dist --manifest-path benches/compare/Cargo.toml
+COMPARISON := python3 -m benches.comparison
 .PHONY: compare
-compare: build ## Compare the performance with NATS JetStream and RabbitMQ, in about 25 minutes (COMPARE_ARGS="--quick": 3)
-	@benches/peers
-	@.ci/timed "build of the comparison" $(BUILD_COMPARE)
-	@$(DIST)/flotilla-compare compare $(COMPARE_ARGS)
+compare: build ## Compare the performance with Kafka and NATS, and write the figures into the documentation, in about 20 minutes (COMPARE_ARGS="--quick": 3; needs Go 1.26)
+	@.ci/languages kcat libeatmydata1
+	@$(COMPARISON) measure $(DIST)/flotilla --publish $(COMPARE_ARGS)
 
+.PHONY: bench-large
+bench-large: build ## Measure a cold replay of 6 GB, a start with 20 GB, ten times the load and the busiest threads, and write the figures into the documentation (needs 30 GB)
+	@.ci/deps kcat fio
+	@$(COMPARISON) measure $(DIST)/flotilla --publish --rows large $(COMPARE_ARGS)
+
+# A separate workspace, so that no other build compiles the client library of NATS.
+BUILD_COMPARE = $(CARGO) build --locked --profile dist --manifest-path benches/compare/Cargo.toml
 .PHONY: test-compare
-test-compare: deps ## Run clippy and the unit tests of the comparison (.ci/run does not, because of its build)
+test-compare: deps ## Run clippy and the unit tests of compare-services (.ci/run does not, because of its build)
 	@$(CARGO) clippy --locked --manifest-path benches/compare/Cargo.toml --all-targets -- -D warnings
 	@$(CARGO) test --locked --manifest-path benches/compare/Cargo.toml
 
@@ -465,12 +470,7 @@ compare-services: build ## Compare request and reply between two services with N
 .PHONY: compare-topics
 compare-topics: build ## Compare the creation of 100 topics with Apache Kafka, and measure the cost of 1,000 topics, in about 2 minutes
 	@.ci/languages kcat
-	@benches/kafka/topics $(DIST)/flotilla
-
-.PHONY: compare-kafka
-compare-kafka: build ## Compare the performance with Apache Kafka, with Kafka's clients on both sides, in about 18 minutes
-	@.ci/languages kcat
-	@benches/kafka/compare $(DIST)/flotilla
+	@$(COMPARISON).topics $(DIST)/flotilla
 
 # Built from source, and not in the target directory of the workspace, which it would lock.
 $(CARGO_DENY):

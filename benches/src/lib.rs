@@ -7,7 +7,7 @@
 //!                      in a process of its own
 //! ```
 //!
-//! The comparison with other brokers is a package of its own in `benches/compare`, which uses this library.
+//! The comparison of service calls with NATS is a package of its own in `benches/compare`, which uses this library.
 //!
 //! Results are reported with their range and with the other load on the machine. The benchmarks are not tests: a
 //! slow machine does not cause a failure.

@@ -1,7 +1,6 @@
 //! Server processes that the test harness does not start. Each runs in its own directory and is stopped when its handle is
 //! dropped.
 
-use std::collections::HashMap;
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -13,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
-/// Timeout for the start of a server. RabbitMQ needs half of it on two cores.
+/// Timeout for the start of a server.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -34,14 +33,10 @@ impl Server {
             .stdout(output.try_clone()?)
             .stderr(output);
         let program = command.get_program().to_string_lossy().into_owned();
-        let child = command.spawn().with_context(|| {
-            format!("cannot run {program}: `make compare` installs what is compared with")
-        })?;
+        let child = command
+            .spawn()
+            .with_context(|| format!("cannot run {program}"))?;
         Ok(Self { child, log })
-    }
-
-    pub fn process_id(&self) -> u32 {
-        self.child.id()
     }
 
     /// Waits until the server listens on `port`, which must be free before.
@@ -81,49 +76,9 @@ impl Drop for Server {
     }
 }
 
-/// Returns these processes and all their descendants. This is necessary because a server can be a script that starts
-/// the actual process.
-pub fn families(roots: &[u32]) -> Vec<u32> {
-    let mut children: HashMap<u32, Vec<u32>> = HashMap::new();
-    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let id = entry
-            .file_name()
-            .to_str()
-            .and_then(|name| name.parse().ok());
-        let Some(id) = id else { continue };
-        // Processes that have ended in the meantime are skipped.
-        let stat = fs::read_to_string(entry.path().join("stat")).unwrap_or_default();
-        if let Some(parent) = parse_parent(&stat) {
-            children.entry(parent).or_default().push(id);
-        }
-    }
-    let mut found = Vec::new();
-    let mut waiting = roots.to_vec();
-    while let Some(id) = waiting.pop() {
-        found.push(id);
-        waiting.extend(children.remove(&id).unwrap_or_default());
-    }
-    found
-}
-
-fn parse_parent(stat: &str) -> Option<u32> {
-    let (_, fields) = stat.rsplit_once(')')?;
-    fields.split_whitespace().nth(1)?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn process_family_includes_descendants() {
-        let mut child = Command::new("sleep").arg("30").spawn().unwrap();
-        let family = families(&[std::process::id()]);
-        assert!(family.contains(&std::process::id()) && family.contains(&child.id()));
-        assert_eq!(parse_parent("7 (a ) b) S 12 7"), Some(12));
-        child.kill().unwrap();
-        child.wait().unwrap();
-    }
 
     #[tokio::test]
     async fn early_exit_error_contains_the_server_log() {

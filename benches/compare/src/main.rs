@@ -1,29 +1,9 @@
-//! Compares Flotilla with other systems, with the same load generator.
-//!
-//! ```text
-//!   rows ─► turns: ours, theirs, theirs, ours ... ─► readings ─► ratios of pairs, JSON, chart
-//!             │ each run has a new log, and starts when both clusters are idle
-//!             ├─ generator ─► Writer, Reader ─► Flotilla's public client
-//!             │                               └► async-nats, lapin, a minimal client for Streams
-//!             └─ Peer: three server processes on loopback, files on the disk
-//! ```
-//!
-//! Each system is used through its usual Rust client, except for RabbitMQ Streams: maintained versions of that client
-//! cannot use the RabbitMQ of Debian 12. Flotilla and one other cluster run at the same time, because
-//! starting a cluster takes many seconds. Each reading contains the CPU time that the inactive cluster has used.
+//! Compares request and reply between two services with NATS. This needs the service library, so it is written in Rust.
+//! The comparison of the brokers themselves is in `benches/comparison`.
 
 mod arguments;
-mod chart;
-mod flotilla;
-mod generator;
-mod in_flight;
 mod nats;
-mod peer;
-mod rabbitmq;
-mod rows;
 mod service_calls;
-mod session;
-mod turns;
 
 use std::process::ExitCode;
 
@@ -37,10 +17,6 @@ fn main() -> ExitCode {
     flotilla_types::keep_freed_memory();
     let Arguments { command, common } = Arguments::parse();
     runner::exit_code(match &command {
-        Command::Compare(args) => runner::run(common, async |context, reports| {
-            session::run(context, args, reports).await
-        }),
-        Command::Draw(args) => chart::draw(&args.results, &args.svg),
         Command::ServiceCalls(args) => runner::run(common, async |context, reports| {
             reports.push(service_calls::run(context, args).await?);
             Ok(())

@@ -1,8 +1,6 @@
-//! NATS JetStream: `nats-server` from Debian, with a stream in files and three replicas, and the client `async-nats`.
+//! NATS JetStream: `nats-server` from Debian, with streams in files and three replicas, and the client `async-nats`.
 //!
-//! This version does not sync files before an acknowledgement. Messages are published without waiting, and each has its
-//! own acknowledgement. Writers are connected to the server that leads the stream, and readers to the server with their
-//! consumer, so that no server has to forward messages.
+//! This version does not sync files before an acknowledgement.
 
 pub(crate) mod requests;
 
@@ -12,29 +10,17 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use async_nats::jetstream::consumer::Consumer;
-use async_nats::jetstream::consumer::push::{Ordered, OrderedConfig};
-use async_nats::jetstream::context::ContextBuilder;
 use async_nats::jetstream::stream::{self, ClusterInfo, StorageType};
 use async_nats::jetstream::{self, Context};
-use async_nats::{Client, ConnectOptions, Subject};
-use bytes::Bytes;
+use async_nats::{Client, ConnectOptions};
 use flotilla_benches::server::Server;
 use flotilla_harness::cluster::next_port;
-use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, sleep};
-
-use crate::generator::{Reader, SILENCE_TIMEOUT, Volume, Writer};
-use crate::in_flight::InFlight;
-use crate::peer::{Peer, Replayable};
 
 const NODE_COUNT: usize = 3;
 /// Timeout for the servers to form a cluster and elect a leader.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// Capacity of the queues of the client. It is above every window and the flow control of the server, so that only
-/// those limit the rate.
-const QUEUED_MAX: usize = 1 << 20;
 
 pub(crate) struct JetStream {
     nodes: Vec<Node>,
@@ -97,6 +83,19 @@ impl JetStream {
         self.leader_port(cluster)
     }
 
+    /// Creates a stream, and waits until it is writable.
+    async fn create(&self, log: &str) -> Result<()> {
+        let begun = Instant::now();
+        loop {
+            match self.try_create(log).await {
+                Ok(()) => return Ok(()),
+                Err(error) if begun.elapsed() > READY_TIMEOUT => return Err(error),
+                // There is no leader yet for the metadata or for the stream.
+                Err(_) => sleep(RETRY_INTERVAL).await,
+            }
+        }
+    }
+
     async fn try_create(&self, log: &str) -> Result<()> {
         let config = stream::Config {
             name: log.to_owned(),
@@ -112,116 +111,6 @@ impl JetStream {
 
 /// Connects to one server, and never to another one.
 async fn connect(port: u16) -> Result<Client> {
-    let options = ConnectOptions::new()
-        .ignore_discovered_servers()
-        .client_capacity(QUEUED_MAX)
-        .subscription_capacity(QUEUED_MAX);
+    let options = ConnectOptions::new().ignore_discovered_servers();
     Ok(options.connect(format!("127.0.0.1:{port}")).await?)
-}
-
-impl Peer for JetStream {
-    type Writer = JetStreamWriter;
-
-    async fn create(&self, log: &str) -> Result<()> {
-        let begun = Instant::now();
-        loop {
-            match self.try_create(log).await {
-                Ok(()) => return Ok(()),
-                Err(error) if begun.elapsed() > READY_TIMEOUT => return Err(error),
-                // There is no leader yet for the metadata or for the stream.
-                Err(_) => sleep(RETRY_INTERVAL).await,
-            }
-        }
-    }
-
-    async fn writer(&self, log: &str) -> Result<JetStreamWriter> {
-        let client = connect(self.leader_of(log).await?).await?;
-        let builder = ContextBuilder::new().timeout(SILENCE_TIMEOUT);
-        Ok(JetStreamWriter {
-            context: builder.max_ack_inflight(QUEUED_MAX).build(client),
-            subject: Subject::from(log),
-            in_flight: InFlight::default(),
-        })
-    }
-
-    async fn delete(&self, log: &str) -> Result<()> {
-        self.api().await?.delete_stream(log).await?;
-        Ok(())
-    }
-
-    fn processes(&self) -> Vec<u32> {
-        let nodes = self.nodes.iter();
-        nodes.map(|node| node.server.process_id()).collect()
-    }
-}
-
-impl Replayable for JetStream {
-    type Reader = JetStreamReader;
-
-    /// Creates an ordered consumer: push delivery with flow control and without acknowledgements.
-    async fn reader(&self, log: &str) -> Result<JetStreamReader> {
-        let api = self.api().await?;
-        let config = OrderedConfig {
-            deliver_subject: api.client().new_inbox(),
-            ..OrderedConfig::default()
-        };
-        let created = api.create_consumer_on_stream(config, log).await?;
-        let info = created.cached_info();
-        let leader = jetstream::new(connect(self.leader_port(info.cluster.as_ref())?).await?);
-        Ok(JetStreamReader {
-            unsubscribed: Some(leader.get_consumer_from_stream(&info.name, log).await?),
-            messages: None,
-        })
-    }
-}
-
-pub(crate) struct JetStreamWriter {
-    context: Context,
-    subject: Subject,
-    in_flight: InFlight,
-}
-
-impl Writer for JetStreamWriter {
-    async fn send(&mut self, value: &Bytes) -> Result<()> {
-        let published = self.context.publish(self.subject.clone(), value.clone());
-        let acknowledged = published.await?;
-        self.in_flight
-            .push(async { Ok(acknowledged.await.map(drop)?) });
-        Ok(())
-    }
-
-    /// Does nothing, because the client sends queued messages by itself.
-    async fn flush(&mut self) -> Result<()> {
-        Ok(())
-    }
-
-    async fn acknowledged(&mut self, numbers: &mut Vec<u64>) -> Result<()> {
-        self.in_flight.acknowledged(numbers).await
-    }
-}
-
-pub(crate) struct JetStreamReader {
-    /// The first read subscribes. The delivery starts only then, so that all of it is measured.
-    unsubscribed: Option<Consumer<OrderedConfig>>,
-    messages: Option<Ordered>,
-}
-
-impl Reader for JetStreamReader {
-    async fn read(&mut self) -> Result<Volume> {
-        if let Some(consumer) = self.unsubscribed.take() {
-            self.messages = Some(consumer.messages().await?);
-        }
-        let messages = self
-            .messages
-            .as_mut()
-            .context("the subscription has failed")?;
-        let mut volume = Volume::default();
-        let mut next = Some(messages.next().await.context("the consumer has ended")?);
-        while let Some(message) = next {
-            volume.records += 1;
-            volume.bytes += message?.payload.len() as u64;
-            next = messages.next().now_or_never().flatten();
-        }
-        Ok(volume)
-    }
 }

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use futures::StreamExt;
 
 use super::{JetStream, connect};
-use crate::peer::Peer;
 
 const REQUESTS: &str = "requests";
 const REPLIES: &str = "replies";

@@ -1,24 +1,22 @@
-#!/usr/bin/env python3
-"""Measures the cost of many topics: topics BINARY [creation|growth]
+"""Measures the cost of many topics: python3 -m benches.comparison.topics BINARY [creation|growth]
 
 creation: the time of one CreateTopics request, for three nodes of Flotilla and of Apache Kafka, which take turns. Flotilla responds
 when the partitions have leaders. Kafka responds before it creates their logs, so a turn lasts until the nodes are idle.
 growth: the memory and CPU time of Flotilla's nodes for 100 more topics, when they have 100 and when they have 1,000.
 """
-import contextlib
-import re
-import runpy
 import socket
 import statistics
 import struct
 import sys
-import tempfile
 import time
 import uuid
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-COMPARE = runpy.run_path(str(HERE / "compare"))
+from . import machine, tools
+from .cluster import KafkaProtocolCluster
+from .options import Options
+from .session import Session
+
 REPLICAS = 3
 # The first half warms up Kafka's nodes.
 TURNS = 8
@@ -47,61 +45,57 @@ def create_topics(addresses: str, count: int, partitions: int) -> float:
     return seconds
 
 
-def wait_until_idle(pids: list[int]) -> None:
+def wait_until_idle(cluster: KafkaProtocolCluster) -> None:
     for _ in range(SAMPLES_MAX):
-        before = COMPARE["cpu_ms"](pids)[0]
+        before = cluster.cpu_seconds()
         time.sleep(SAMPLE_SECONDS)
-        if COMPARE["cpu_ms"](pids)[0] - before < 1000 * SAMPLE_SECONDS * IDLE_CORES:
+        if cluster.cpu_seconds() - before < SAMPLE_SECONDS * IDLE_CORES:
             return
-    sys.exit(f"the processes {pids} do not become idle")
+    sys.exit(f"{cluster.label} does not become idle")
 
 
-def take_turn(addresses: str, pids: list[int], count: int) -> tuple[float, float]:
+def take_turn(cluster: KafkaProtocolCluster, count: int) -> tuple[float, float]:
     """Returns the time until the response, and the CPU time until the nodes are idle, in milliseconds."""
-    before = COMPARE["cpu_ms"](pids)[0]
-    seconds = create_topics(addresses, count, 4)
-    wait_until_idle(pids)
-    return 1000 * seconds, COMPARE["cpu_ms"](pids)[0] - before
+    before = cluster.cpu_seconds()
+    seconds = create_topics(cluster.kafka_addresses, count, 4)
+    wait_until_idle(cluster)
+    return 1000 * seconds, 1000 * (cluster.cpu_seconds() - before)
 
 
-def compare_creation(stack: contextlib.ExitStack, directory: Path, binary: str) -> None:
-    COMPARE["run"]("mvn", "--quiet", "--batch-mode", "--file", HERE / "pom.xml", "dependency:copy-dependencies",
-                   f"-DoutputDirectory={COMPARE['JARS']}")
-    clusters = [COMPARE["start_flotilla"](stack, directory, binary), COMPARE["start_kafka"](stack, directory)]
+def compare_creation(session: Session) -> None:
+    clusters = [session.kafka_protocol(system) for system in ("flotilla", "kafka")]
     print("| Request | Flotilla | Kafka | Ratio |\n|---|---|---|---|")
     for count in 1, 100:
-        turns = [[take_turn(addresses, pids, count) for addresses, pids in clusters] for _ in range(TURNS)][TURNS // 2:]
+        turns = [[take_turn(cluster, count) for cluster in clusters] for _ in range(TURNS)][TURNS // 2:]
         for figure, name in enumerate((f"Create {count} of 4 partitions each, ms", "CPU time until the nodes are idle, ms")):
-            medians = [statistics.median(turn[cluster][figure] for turn in turns) for cluster in range(len(clusters))]
-            COMPARE["report"](name, *medians)
+            ours, theirs = (statistics.median(turn[cluster][figure] for turn in turns) for cluster in range(len(clusters)))
+            print(f"| {name} | {ours:,.2f} | {theirs:,.2f} | {ours / theirs:.2f} |", flush=True)
 
 
-def memory_mb(pids: list[int], field: str) -> float:
+def memory_mb(cluster: KafkaProtocolCluster, field: str) -> float:
     """The mean of the nodes."""
-    statuses = (Path(f"/proc/{pid}/status").read_text() for pid in pids)
-    return statistics.mean(int(re.findall(rf"{field}:\s+(\d+)", status)[0]) for status in statuses) * 1024 / 1e6
+    return statistics.mean(machine.memory_mb(pid, field) for pid in cluster.pids())
 
 
-def measure_growth(stack: contextlib.ExitStack, directory: Path, binary: str) -> None:
-    addresses, pids = COMPARE["start_flotilla"](stack, directory, binary)
+def measure_growth(session: Session) -> None:
+    cluster = session.kafka_protocol("flotilla")
     print("| Topics of 3 partitions | `VmRSS` of a node, MB | `RssAnon`, MB | Last 100: MB | CPU time of all nodes, ms | Time, ms |")
     print("|---|---|---|---|---|---|")
     for topics in range(100, 1_101, 100):
-        memory, (cpu, _) = memory_mb(pids, "RssAnon"), COMPARE["cpu_ms"](pids)
-        seconds = create_topics(addresses, 100, 3)
-        cpu = COMPARE["cpu_ms"](pids)[0] - cpu
+        memory, cpu = memory_mb(cluster, "RssAnon"), cluster.cpu_seconds()
+        seconds = create_topics(cluster.kafka_addresses, 100, 3)
+        cpu = cluster.cpu_seconds() - cpu
         time.sleep(SETTLE_SECONDS)
-        anonymous = memory_mb(pids, "RssAnon")
-        print(f"| {topics:,} | {memory_mb(pids, 'VmRSS'):.0f} | {anonymous:.0f} | {anonymous - memory:.1f} | {cpu:.0f} "
+        anonymous = memory_mb(cluster, "RssAnon")
+        print(f"| {topics:,} | {memory_mb(cluster, 'VmRSS'):.0f} | {anonymous:.0f} | {anonymous - memory:.1f} | {1000 * cpu:.0f} "
               f"| {1000 * seconds:.0f} |", flush=True)
 
 
 def main() -> None:
     measurements = {"creation": compare_creation, "growth": measure_growth}
-    COMPARE["JARS"].parent.mkdir(parents=True, exist_ok=True)
     for name in sys.argv[2:] or measurements:
-        with tempfile.TemporaryDirectory(dir=COMPARE["JARS"].parent) as scratch, contextlib.ExitStack() as stack:
-            measurements[name](stack, Path(scratch), sys.argv[1])
+        with Session(Options(Path(sys.argv[1]).resolve(), warm_up_seconds=1), tools.CACHE) as session:
+            measurements[name](session)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,21 @@
+"""What is measured, and how long."""
+from dataclasses import dataclass
+from pathlib import Path
+
+
+@dataclass(frozen=True)
+class Options:
+    binary: Path
+    baseline: Path | None = None
+    baseline_name: str = ""
+    runs: int = 5
+    seconds: float = 2.5
+    steady_seconds: float = 5
+    warm_up_seconds: float = 25
+    pauses: int = 7
+    replay_megabytes: int = 500
+    cold_megabytes: int = 6_000
+    start_megabytes: int = 20_000
+    scale_megabytes: int = 200
+    scale_partitions: int = 100
+    scale_consumers: int = 2

@@ -1,0 +1,45 @@
+"""Writes results into the documentation: the tables of docs/benchmarks.md, the chart, and the headline of the README."""
+import re
+from pathlib import Path
+
+from . import chart, results, tables
+from .results import Results
+from .tools import BENCHES
+
+# The readings behind the published figures.
+PUBLISHED = BENCHES / "compare.json"
+CHART = BENCHES / "compare.svg"
+BEGIN, END = "<!-- Written by `make compare`. -->", "<!-- End of the written part. -->"
+HEADLINES = (
+    ("java-1kib", "rate", "Throughput of Kafka's Java producer"),
+    ("kcat-replay", "rate", "Throughput of a replay by librdkafka"),
+    ("steady-20k", "p99", "p99 latency at 20,000 records per second"),
+    ("single", "p50", "Latency of one record at a time"),
+)
+
+
+def publish(files: list[Path], *, replaces_all: bool) -> None:
+    merged = results.load(files if replaces_all or not PUBLISHED.exists() else [PUBLISHED, *files])
+    results.save(merged, PUBLISHED)
+    replace_part(BENCHES.parent / "docs/benchmarks.md", tables.render(merged))
+    if image := chart.render(merged):
+        CHART.write_text(image)
+        replace_part(BENCHES.parent / "README.md", headline(merged))
+
+
+def headline(merged: Results) -> str:
+    lines = ["![Throughput and latency of Flotilla, Kafka and NATS JetStream](benches/compare.svg)", ""]
+    for row, figure, subject in HEADLINES:
+        ours, theirs = (merged[row, system].spread(figure) if (row, system) in merged else None for system in ("flotilla", "kafka"))
+        if ours and theirs:
+            lines.append(f"- {subject}: {ours[0] / theirs[0]:.2f} times that of {merged[row, 'kafka'].label}.")
+    lines += ["", "Three nodes of each system and the clients share one machine. Kafka has its defaults, and does not sync."]
+    return "\n".join(lines)
+
+
+def replace_part(page: Path, text: str) -> None:
+    content, count = re.subn(f"{re.escape(BEGIN)}.*{re.escape(END)}", lambda _: f"{BEGIN}\n\n{text}\n\n{END}", page.read_text(),
+                             flags=re.DOTALL)
+    if not count:
+        raise SystemExit(f"{page} lacks the lines {BEGIN} and {END}")
+    page.write_text(content)

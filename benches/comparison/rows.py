@@ -1,0 +1,100 @@
+"""The rows of the comparison, in the order in which they are measured, and the names of their figures."""
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+
+from . import large_loads, loads
+from .session import Session
+
+FIGURES = {
+    "rate": "records/s",
+    "p50": "acknowledged, p50, ms",
+    "p99": "acknowledged, p99, ms",
+    "p999": "acknowledged, p99.9, ms",
+    "read_p50": "consumed, p50, ms",
+    "read_p99": "consumed, p99, ms",
+    "read_p999": "consumed, p99.9, ms",
+    "paused_p50": "after a pause of 0.4 s, p50, ms",
+    "cpu": "CPU per record, µs",
+    "memory": "memory of a node, MB",
+    "classic": "classic group, records/s",
+    "consumer": "`group.protocol=consumer`, records/s",
+    "producer_silence": "longest silence of the producer, ms",
+    "consumer_silence": "longest silence of the consumer, ms",
+    "cold": "replay, MB/s",
+    "fio": "`fio`, MB/s",
+    "to_fio": "ratio to `fio`",
+    "from_disk": "read from the disk, % of the values",
+    "cold_beside": "replay beside a producer, MB/s",
+    "quiet_p99": "p99 of the producer alone, ms",
+    "beside_p99": "p99 of the producer beside the replay, ms",
+    "ready": "until it is ready, s",
+    "responding": "until all partitions respond, s",
+    "cpu_seconds": "CPU time until then, s",
+    "produce_cpu": "CPU per record written, µs",
+    "replay_cpu": "CPU per record read, µs",
+    "create_cpu": "CPU per partition created, ms",
+    "partition_memory": "memory per replica, KB",
+    "idle_cpu": "CPU without load, % of a core",
+}
+
+KAFKA_CLIENTS = "Kafka's clients"
+OWN_CLIENTS = "Own clients, one partition or stream"
+LARGE = "Large data"
+SCALING = "Ten times the load"
+THREADS = "Busiest threads"
+SECTIONS = (KAFKA_CLIENTS, OWN_CLIENTS, LARGE, SCALING, THREADS)
+
+
+@dataclass(frozen=True)
+class Row:
+    name: str
+    section: str
+    # Can contain fields of the options.
+    title: str
+    load: Callable[[Session, str], loads.Readings]
+    # The systems, or the variants of the load, which take turns.
+    columns: tuple[str, ...]
+    # Those that are shown. Empty means all.
+    figures: tuple[str, ...] = ()
+    # The set of rows that it belongs to.
+    group: str = "headline"
+
+
+BOTH = ("flotilla", "kafka")
+ALL = (*BOTH, "kafka-flush", "nats", "baseline")
+OWN = ("flotilla", "nats", "baseline")
+THROUGHPUT = ("rate", "cpu")
+LATENCY = ("p50", "p99", "p999", "read_p50", "read_p99", "read_p999", "cpu", "memory")
+SCALES = tuple(large_loads.FACTORS)
+
+# Memory comes first, while the nodes are new. The loads with many requests follow, because they warm up Kafka further.
+ROWS = (
+    Row("memory", KAFKA_CLIENTS, "New cluster", loads.new_node_memory, (*BOTH, "nats", "baseline")),
+    Row("java-1kib", KAFKA_CLIENTS, "`ProducerPerformance`, 1 KiB", partial(loads.producer_performance, 1024), (*BOTH, "kafka-flush"),
+        THROUGHPUT),
+    Row("java-128b", KAFKA_CLIENTS, "`ProducerPerformance`, 128 B", partial(loads.producer_performance, 128), (*BOTH, "kafka-flush"),
+        THROUGHPUT),
+    Row("kcat-produce", KAFKA_CLIENTS, "`kcat`, produce 1 KiB", loads.kcat_produce, BOTH, THROUGHPUT),
+    Row("kcat-replay", KAFKA_CLIENTS, "`kcat`, replay of {replay_megabytes:,} MB", loads.kcat_replay, (*BOTH, "baseline"), THROUGHPUT),
+    Row("steady-20k", KAFKA_CLIENTS, "20,000 records/s of 1 KiB", partial(loads.steady, 20_000), ALL, LATENCY),
+    Row("steady-2k", KAFKA_CLIENTS, "2,000 records/s of 1 KiB", partial(loads.steady, 2_000), ALL, LATENCY),
+    Row("single", KAFKA_CLIENTS, "librdkafka, one record at a time", loads.single, (*BOTH, "kafka-flush"),
+        ("p50", "p99", "paused_p50", "cpu")),
+    Row("group-restarts", KAFKA_CLIENTS, "50 members of a group restart in turn, 10,000 records/s are possible", loads.group_restarts,
+        BOTH, group="faults"),
+    Row("leader-killed", KAFKA_CLIENTS, "Java, the leader is killed", loads.leader_killed, BOTH, group="faults"),
+    Row("produce-1kib", OWN_CLIENTS, "Produce 1 KiB, 4,096 in flight", partial(loads.own_produce, 1024, 4_096), (*OWN, "no-sync"),
+        THROUGHPUT),
+    Row("produce-128b", OWN_CLIENTS, "Produce 128 B, 16,384 in flight", partial(loads.own_produce, 128, 16_384), OWN, THROUGHPUT),
+    Row("replay", OWN_CLIENTS, "Replay of {replay_megabytes:,} MB", loads.own_replay, OWN, THROUGHPUT),
+    Row("one-at-a-time", OWN_CLIENTS, "One record of 1 KiB at a time", partial(loads.own_produce, 1024, 1), OWN, ("p50", "p99", "cpu")),
+    Row("cold-replay", LARGE, "Replay of {cold_megabytes:,} MB from a cold page cache", large_loads.cold_replay, ("flotilla",),
+        ("cold", "fio", "to_fio", "from_disk", "cpu", "cold_beside", "quiet_p99", "beside_p99"), "large"),
+    Row("large-start", LARGE, "Start of a node with {start_megabytes:,} MB", large_loads.large_start, ("flotilla",), group="large"),
+    Row("scale-data", SCALING, "{scale_megabytes:,} MB of data", large_loads.scale_data, SCALES, group="large"),
+    Row("scale-partitions", SCALING, "{scale_partitions:,} partitions", large_loads.scale_partitions, SCALES, group="large"),
+    Row("scale-consumers", SCALING, "{scale_consumers:,} consumers at once", large_loads.scale_consumers, SCALES, group="large"),
+    Row("threads", THREADS, "% of the CPU time of a node", large_loads.threads, large_loads.THREAD_LOADS, group="large"),
+)
+QUICK_ROWS = ("memory", "java-1kib", "kcat-replay", "steady-20k", "steady-2k", "single")

@@ -1,0 +1,76 @@
+"""The results as Markdown."""
+from collections.abc import Iterable
+
+from .results import Results, Series, number
+from .rows import FIGURES, ROWS, SCALING, SECTIONS, THREADS, Row
+from .session import QUIET_CORES, SYSTEMS
+
+STEAL_MIN = 0.01
+INTRODUCTIONS = {
+    SCALING: "Here, a bold number is the tenfold figure divided by the other. A cost per record or partition is linear if it is about 1.",
+    THREADS: "The share of the busiest thread of each name, on the busiest node. A thread with 25 % would be the limit on a node with "
+             "four cores, unless it belongs to a pool that grows with the cores.",
+}
+
+
+def render(results: Results) -> str:
+    parts = [origins(results)]
+    for section in SECTIONS:
+        if rows := [row for row in ROWS if row.section == section and series_of(results, row)]:
+            parts += [f"### {section}", INTRODUCTIONS.get(section, ""), table(results, rows)]
+    return "\n\n".join(filter(None, parts))
+
+
+def origins(results: Results) -> str:
+    groups: dict[tuple[str, str, str], list[Series]] = {}
+    for series in results.values():
+        groups.setdefault((series.origin.commit, series.origin.profile, series.origin.machine), []).append(series)
+    lines = []
+    for (commit, profile, machine), group in groups.items():
+        subject = "Measured" if len(groups) == 1 else f"The rows {row_names(group)} were measured"
+        lines.append(f"{subject} on {max(series.origin.date for series in group)} with commit `{commit}`, build profile `{profile}`.")
+        lines.append(f"All nodes and clients share one machine: {machine}.")
+    if stolen := [series for series in results.values() if series.steal >= STEAL_MIN]:
+        most = max(series.steal for series in stolen)
+        lines.append(f"The host took up to {100 * most:.0f} % of the CPU time (steal time) during {row_names(stolen)}.")
+    if busy := [series for series in results.values() if series.background_cores >= QUIET_CORES]:
+        most = max(series.background_cores for series in busy)
+        lines.append(f"Up to {most:.1f} cores were still busy at the start of the runs of {row_names(busy)}.")
+    lines.append("Each figure is the median of its runs, with their range. A bold number is the median of Flotilla divided by that figure.")
+    return "\n".join(lines)
+
+
+def row_names(group: Iterable[Series]) -> str:
+    return ", ".join(dict.fromkeys(f"`{series.row}`" for series in group))
+
+
+def series_of(results: Results, row: Row) -> list[Series]:
+    return [results[row.name, column] for column in row.columns if (row.name, column) in results]
+
+
+def table(results: Results, rows: list[Row]) -> str:
+    labels = {series.column: series.label for row in rows for series in series_of(results, row)}
+    columns = sorted(labels, key=lambda column: SYSTEMS.index(column) if column in SYSTEMS else 0)
+    lines = [["Load", "Figure", *(labels[column] for column in columns)], ["---"] * (2 + len(columns))]
+    for row in rows:
+        measured = series_of(results, row)
+        runs = max(len(series.readings) for series in measured)
+        title = f"{measured[0].title} (`{row.name}`, {runs} {'run' if runs == 1 else 'runs'})"
+        found = dict.fromkeys(name for series in measured for reading in series.readings for name in reading)
+        for figure in row.figures or found or [""]:
+            lines.append([title, FIGURES.get(figure, figure), *(cell(results, row, column, figure) for column in columns)])
+            title = ""
+    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+
+
+def cell(results: Results, row: Row, column: str, figure: str) -> str:
+    series = results.get((row.name, column))
+    if not series or not (spread := series.spread(figure)):
+        return "failed" if series and series.error else ""
+    median, least, greatest = spread
+    text = number(median) + (f" ({number(least)} to {number(greatest)})" if len(series.readings) > 1 else "")
+    first = results.get((row.name, row.columns[0]))
+    if row.section == THREADS or series is first or not first or not (reference := first.spread(figure)):
+        return text
+    dividend, divisor = (median, reference[0]) if row.section == SCALING else (reference[0], median)
+    return f"{text} **{dividend / divisor:.2f}**" if divisor else text

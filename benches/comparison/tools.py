@@ -1,0 +1,65 @@
+"""Downloads and builds the other systems and their clients, once, outside of the clone."""
+import functools
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from .processes import run
+
+BENCHES = Path(__file__).resolve().parent.parent
+CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "flotilla"
+# As in kafka/pom.xml.
+KAFKA_VERSION = "4.4.0"
+# The newest release that Go 1.26 builds.
+NATS_VERSION = "2.15.3"
+BUILD_TIMEOUT_SECONDS = 1800
+
+
+@functools.cache
+def java() -> list[str]:
+    """The command for Kafka's classes and for those in kafka/. The options are those of Kafka's start scripts."""
+    jars, pom = CACHE / f"kafka-{KAFKA_VERSION}", BENCHES / "kafka/pom.xml"
+    sources = sorted(pom.parent.glob("*.java"))
+    make(jars / "downloaded", [pom], lambda: build(
+        "mvn", "--quiet", "--batch-mode", "--file", pom, "dependency:copy-dependencies", f"-DoutputDirectory={jars}"))
+    make(jars / "compiled", sources, lambda: build("javac", "-proc:none", "-classpath", f"{jars}/*", "-d", jars, *sources))
+    return ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
+            "-XX:+ExplicitGCInvokesConcurrent", "-classpath", f"{jars}:{jars}/*"]
+
+
+@functools.cache
+def python() -> Path:
+    """An interpreter that has confluent-kafka."""
+    environment, requirements = CACHE / "compare-python", BENCHES.parent / "tests/kafka/requirements.txt"
+
+    def install() -> None:
+        build(sys.executable, "-m", "venv", environment)
+        build(environment / "bin/pip", "install", "--quiet", "--disable-pip-version-check", "-r", requirements)
+
+    make(environment / "installed", [requirements], install)
+    return environment / "bin/python"
+
+
+@functools.cache
+def nats() -> Path:
+    """The directory with the programs `nats-server` and `load`."""
+    programs, source = CACHE / f"nats-{NATS_VERSION}", BENCHES / "nats"
+    make(programs / "installed", [], lambda: build(
+        "env", f"GOBIN={programs}", "go", "install", f"github.com/nats-io/nats-server/v2@v{NATS_VERSION}"))
+    make(programs / "compiled", sorted(source.iterdir()), lambda: build("go", "-C", source, "build", "-o", programs / "load", "."))
+    return programs
+
+
+def make(stamp: Path, sources: list[Path], action: Callable[[], None]) -> None:
+    """Runs the action unless it has succeeded with the same sources."""
+    content = b"".join(source.read_bytes() for source in sources)
+    if not stamp.exists() or stamp.read_bytes() != content:
+        stamp.parent.mkdir(parents=True, exist_ok=True)
+        print(f"preparing {stamp.parent.name}", file=sys.stderr, flush=True)
+        action()
+        stamp.write_bytes(content)
+
+
+def build(*command: object) -> None:
+    run(*command, timeout=BUILD_TIMEOUT_SECONDS)

@@ -1,0 +1,61 @@
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.tools.ProducerPerformance;
+
+/**
+ * Runs one command for each line of stdin, so that all runs use the same warm JVM. The last line that a command prints is a JSON object.
+ *
+ * <pre>
+ * create ADDRESSES TOPIC PARTITIONS [KEY VALUE]
+ * delete ADDRESSES TOPIC
+ * performance ADDRESSES TOPIC COUNT BYTES
+ * steady ADDRESSES TOPIC RATE WARM_UP COUNT
+ * </pre>
+ */
+public class Loads {
+    public static void main(String[] unused) throws Exception {
+        Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
+            error.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        });
+        var input = new BufferedReader(new InputStreamReader(System.in));
+        for (String line; (line = input.readLine()) != null; ) {
+            String[] words = line.split(" ");
+            String results = run(words[0], words[1], words[2], Arrays.copyOfRange(words, 3, words.length));
+            System.out.println("{" + results + "}");
+        }
+    }
+
+    static String run(String command, String addresses, String topic, String[] rest) throws Exception {
+        switch (command) {
+            case "create" -> {
+                var config = rest.length > 1 ? Map.of(rest[1], rest[2]) : Map.<String, String>of();
+                try (var admin = admin(addresses)) {
+                    admin.createTopics(List.of(new NewTopic(topic, Integer.parseInt(rest[0]), (short) 3).configs(config))).all().get();
+                }
+            }
+            case "delete" -> {
+                try (var admin = admin(addresses)) {
+                    admin.deleteTopics(List.of(topic)).all().get();
+                }
+            }
+            case "performance" -> ProducerPerformance.main(new String[] {"--bootstrap-server", addresses, "--topic", topic,
+                "--num-records", rest[0], "--record-size", rest[1], "--throughput", "-1"});
+            case "steady" -> {
+                int[] numbers = Arrays.stream(rest).mapToInt(Integer::parseInt).toArray();
+                return new Steady(addresses, topic, numbers[0], numbers[1], numbers[2]).run();
+            }
+            default -> throw new IllegalArgumentException("unknown command " + command);
+        }
+        return "";
+    }
+
+    static Admin admin(String addresses) {
+        return Admin.create(Map.<String, Object>of("bootstrap.servers", addresses));
+    }
+}
