@@ -13,6 +13,7 @@ use flotilla_types::Offset;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 
 use super::ahead::{Ahead, AheadPlan, held_bytes_max};
@@ -125,7 +126,8 @@ impl LocalReader {
         if !placed.is_some_and(|placed| placed.is_hosted_by(node.id)) {
             return Err(errors::replica_moved());
         }
-        match self.partition.wait_stopped().now_or_never() {
+        // The runtime must not postpone this: `changed` would complete again and again.
+        match unconstrained(self.partition.wait_stopped()).now_or_never() {
             Some(()) => Err(errors::replica_reopened()),
             None => Ok(()),
         }
