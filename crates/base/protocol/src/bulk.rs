@@ -17,6 +17,8 @@ pub struct FetchResponse {
     pub next_offset: u64,
     pub start_offset: u64,
     pub records: Vec<FetchedRecord>,
+    pub last_stable_offset: Option<u64>,
+    pub uncommitted_end: Option<u64>,
     pub last_recovery: u64,
     pub batches: Pieces,
 }
@@ -44,6 +46,8 @@ impl Message for FetchResponse {
             3 => &mut self.high_watermark,
             4 => &mut self.next_offset,
             5 => &mut self.start_offset,
+            7 => self.last_stable_offset.insert(0),
+            8 => self.uncommitted_end.insert(0),
             10 => &mut self.last_recovery,
             RECORDS => {
                 let records = &mut self.records;
@@ -62,8 +66,6 @@ impl Message for FetchResponse {
         };
         let numbers = self
             .numbers()
-            .into_iter()
-            .filter(|(_, value)| *value != 0)
             .map(|(tag, value)| encoding::uint64::encoded_len(tag, &value));
         let records = encoding::message::encoded_len_repeated(RECORDS, &self.records);
         partition + numbers.sum::<usize>() + records + self.batches.encoded_field_len(BATCHES)
@@ -87,20 +89,25 @@ impl FetchResponse {
             encoding::uint32::encode(1, &self.partition, out);
         }
         for (tag, value) in self.numbers() {
-            if value != 0 {
-                encoding::uint64::encode(tag, &value, out);
-            }
+            encoding::uint64::encode(tag, &value, out);
         }
     }
 
-    const fn numbers(&self) -> [(u32, u64); 5] {
-        [
-            (2, self.log_start),
-            (3, self.high_watermark),
-            (4, self.next_offset),
-            (5, self.start_offset),
-            (10, self.last_recovery),
-        ]
+    /// The tags and values of the numbers that are sent.
+    fn numbers(&self) -> impl Iterator<Item = (u32, u64)> {
+        let unless_zero = |value: u64| (value != 0).then_some(value);
+        let numbers = [
+            (2, unless_zero(self.log_start)),
+            (3, unless_zero(self.high_watermark)),
+            (4, unless_zero(self.next_offset)),
+            (5, unless_zero(self.start_offset)),
+            (7, self.last_stable_offset),
+            (8, self.uncommitted_end),
+            (10, unless_zero(self.last_recovery)),
+        ];
+        numbers
+            .into_iter()
+            .filter_map(|(tag, value)| Some((tag, value?)))
     }
 }
 
@@ -138,6 +145,8 @@ mod tests {
             high_watermark: 1 << 40,
             next_offset: 300,
             start_offset: 17,
+            last_stable_offset: None,
+            uncommitted_end: None,
             last_recovery: 0,
             records: vec![FetchedRecord {
                 offset: 17,
@@ -175,6 +184,18 @@ mod tests {
     }
 
     #[test]
+    fn a_last_stable_offset_of_zero_is_sent() {
+        let ours = FetchResponse {
+            last_stable_offset: Some(0),
+            uncommitted_end: Some(9),
+            ..FetchResponse::default()
+        };
+        let bytes = ours.encode_to_vec();
+        assert_eq!(bytes.len(), ours.encoded_len());
+        assert_eq!(FetchResponse::decode(&bytes[..]).unwrap(), ours);
+    }
+
+    #[test]
     fn the_fields_are_those_of_the_proto_file() {
         let files = FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).unwrap();
         let messages = files.file.iter().flat_map(|file| &file.message_type);
@@ -190,6 +211,8 @@ mod tests {
                 ("next_offset", 4),
                 ("start_offset", 5),
                 ("records", 6),
+                ("last_stable_offset", 7),
+                ("uncommitted_end", 8),
                 ("last_recovery", 10),
                 ("batches", 15),
             ]

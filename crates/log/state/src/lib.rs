@@ -16,6 +16,7 @@ pub mod metadata;
 pub mod partition;
 pub mod recovery;
 mod shared_map;
+pub mod transaction;
 mod wire;
 
 pub use decode_error::DecodeError;

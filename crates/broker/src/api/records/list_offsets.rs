@@ -283,6 +283,7 @@ fn ask_for(located: &Located, wanted: Wanted) -> v1::ListOffsetsRequest {
         after_deletion: wanted.after_deletion,
         without_waiting: wanted.without_waiting,
         available_only: false,
+        isolation: v1::IsolationLevel::Committed.into(),
     }
 }
 

@@ -400,6 +400,7 @@ impl Pipeline {
             kafka_rules: arrival.kafka_rules,
             first_sent_ms_ago: arrival.age_ms(),
             payload: Some(arrival.payload.clone()),
+            ..v1::ProduceRequest::default()
         };
         let response = forward.send(request).await.map_err(Outcome::Elsewhere)?;
         self.node.meters.forwarded.increment(1);

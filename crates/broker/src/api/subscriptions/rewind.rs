@@ -84,6 +84,7 @@ pub(super) async fn check_rewind(
         after_deletion: false,
         without_waiting: false,
         available_only: false,
+        isolation: v1::IsolationLevel::Committed.into(),
     };
     node.refuse_when_stopping()?;
     for end in list_offsets(node, ends, origin).await? {

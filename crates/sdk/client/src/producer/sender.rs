@@ -211,6 +211,7 @@ impl Sender {
             kafka_rules: false,
             first_sent_ms_ago: age_ms,
             payload: Some(v1::produce_request::Payload::Batch(batch)),
+            ..v1::ProduceRequest::default()
         }
     }
 

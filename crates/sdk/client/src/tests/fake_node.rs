@@ -338,6 +338,8 @@ impl FetchSession {
             next_offset: next,
             start_offset,
             records: Vec::new(),
+            last_stable_offset: None,
+            uncommitted_end: None,
             last_recovery: 0,
             batches: batches.into(),
         }))

@@ -174,6 +174,7 @@ impl Reader {
             records: Vec::new(),
             last_recovery: self.last_recovery,
             batches,
+            ..v1::FetchResponse::default()
         };
         if self.accepts_gaps || !is_compacted {
             return Ok(Some(response));
