@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../../proto";
-const FILES: [&str; 27] = [
+const FILES: [&str; 28] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -32,6 +32,7 @@ const FILES: [&str; 27] = [
     "flotilla/internal/v1/peer.proto",
     "flotilla/internal/v1/quota_link.proto",
     "flotilla/internal/v1/schedule.proto",
+    "flotilla/internal/v1/transactions.proto",
 ];
 const PUBLIC_FILES: usize = 20;
 

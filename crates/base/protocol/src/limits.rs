@@ -65,4 +65,7 @@ pub const GRPC_REQUEST_ITEMS_MAX: usize = 250_000;
 /// Maximum number of items in the lists and maps inside those items, such as the headers of records.
 pub const GRPC_REQUEST_INNER_ITEMS_MAX: usize = 1_250_000;
 
+/// Maximum size of the list of the transactional ids of a cluster, in bytes.
+pub const TRANSACTION_LIST_BYTES_MAX: usize = 256 << 20;
+
 const _: () = assert!(BATCH_BYTES_MAX < GRPC_MESSAGE_BYTES_MAX);

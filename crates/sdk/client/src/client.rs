@@ -7,6 +7,7 @@ use crate::channels::{self, ChannelFactory};
 use crate::core::Core;
 use crate::fetch;
 use crate::kafka_groups::KafkaGroups;
+use crate::kafka_transactions::KafkaTransactions;
 use crate::node_channel::Caller;
 use crate::scheduled::{self, ScheduleOutcome, When};
 use crate::{
@@ -141,6 +142,14 @@ impl Client {
     #[doc(hidden)]
     pub fn kafka_groups(&self) -> KafkaGroups {
         KafkaGroups {
+            core: Arc::clone(&self.core),
+        }
+    }
+
+    /// Returns the handle for transactions of Kafka's clients. Only for interfaces of a node.
+    #[doc(hidden)]
+    pub fn kafka_transactions(&self) -> KafkaTransactions {
+        KafkaTransactions {
             core: Arc::clone(&self.core),
         }
     }

@@ -74,6 +74,8 @@ mod indefinite_attempts;
 mod jobs;
 #[doc(hidden)]
 pub mod kafka_groups;
+#[doc(hidden)]
+pub mod kafka_transactions;
 mod metadata;
 mod node_channel;
 mod partition_name;

@@ -6,15 +6,37 @@
 pub enum ErrorReason {
     /// With `UnknownInstance`: every instance that could handle the request is unhealthy.
     NoHealthyInstance,
+    /// With `ConfigInvalid`: some nodes run a release without transactions.
+    TransactionsUnsupported,
+    /// With `Overloaded`: the previous transaction of the producer is still ending.
+    ConcurrentTransactions,
+    /// With `InvalidArgument`: the request does not fit the state of the producer's transaction.
+    InvalidTransactionState,
+    /// With `InvalidArgument`: the partition or group is not part of an open transaction.
+    NotInTransaction,
+    /// With `ProducerFenced`: the transactional id is unknown, or has another producer id.
+    UnknownTransactionalId,
 }
 
 impl ErrorReason {
-    const ALL: &'static [Self] = &[Self::NoHealthyInstance];
+    const ALL: &'static [Self] = &[
+        Self::NoHealthyInstance,
+        Self::TransactionsUnsupported,
+        Self::ConcurrentTransactions,
+        Self::InvalidTransactionState,
+        Self::NotInTransaction,
+        Self::UnknownTransactionalId,
+    ];
 
     /// The reason as text, as sent and printed.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::NoHealthyInstance => "NO_HEALTHY_INSTANCE",
+            Self::TransactionsUnsupported => "TRANSACTIONS_UNSUPPORTED",
+            Self::ConcurrentTransactions => "CONCURRENT_TRANSACTIONS",
+            Self::InvalidTransactionState => "INVALID_TRANSACTION_STATE",
+            Self::NotInTransaction => "NOT_IN_TRANSACTION",
+            Self::UnknownTransactionalId => "UNKNOWN_TRANSACTIONAL_ID",
         }
     }
 

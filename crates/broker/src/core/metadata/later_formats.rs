@@ -95,7 +95,7 @@ impl Node {
         command: &MetadataCommand,
     ) -> Result<(), ApiError> {
         if has_rules_for_owners(command) {
-            self.require_owners("rules for connectors and secrets")
+            self.require_owners("rules for connectors, secrets and transactions")
                 .await?;
         }
         if let Some(key) = later_subscription_key(command) {
@@ -125,7 +125,12 @@ fn has_rules_for_owners(command: &MetadataCommand) -> bool {
         .iter()
         .chain(revoke)
         .map(|rule| rule.resource().kind());
-    kinds.any(|kind| matches!(kind, ResourceKind::Connector | ResourceKind::Secret))
+    kinds.any(|kind| {
+        matches!(
+            kind,
+            ResourceKind::Connector | ResourceKind::Secret | ResourceKind::Transaction
+        )
+    })
 }
 
 /// Earlier releases cannot read a subscription with such a key.

@@ -23,6 +23,8 @@ pub enum ResourceKind {
     Connector,
     /// A file or an environment variable of the nodes. From format level 2 on.
     Secret,
+    /// A transactional id. From format level 2 on.
+    Transaction,
 }
 
 /// A single resource.
@@ -34,6 +36,7 @@ pub enum Resource<'a> {
     Service(&'a str),
     Connector(&'a str),
     Secret(&'a str),
+    Transaction(&'a str),
     Cluster,
     Access,
 }
@@ -51,7 +54,7 @@ pub struct ResourcePattern {
 pub enum ResourceError {
     #[error(
         "invalid resource: write topic:NAME, group:NAME, job:NAME, service:TYPE, connector:NAME, \
-         secret:NAME, cluster or access"
+         secret:NAME, transaction:ID, cluster or access"
     )]
     Unreadable,
     #[error(transparent)]
@@ -66,6 +69,7 @@ impl ResourceKind {
         Self::Service,
         Self::Connector,
         Self::Secret,
+        Self::Transaction,
         Self::Cluster,
         Self::Access,
     ];
@@ -78,6 +82,7 @@ impl ResourceKind {
             Self::Service => "service",
             Self::Connector => "connector",
             Self::Secret => "secret",
+            Self::Transaction => "transaction",
             Self::Cluster => "cluster",
             Self::Access => "access",
         }
@@ -94,7 +99,8 @@ impl ResourceKind {
             | Self::Job
             | Self::Service
             | Self::Connector
-            | Self::Secret => true,
+            | Self::Secret
+            | Self::Transaction => true,
             Self::Cluster | Self::Access => false,
         }
     }
@@ -130,6 +136,7 @@ impl ResourceKind {
                 AccessAction::Delete,
             ],
             Self::Secret => &[AccessAction::Use],
+            Self::Transaction => &[AccessAction::Publish, AccessAction::Describe],
             Self::Cluster | Self::Access => &[AccessAction::Describe, AccessAction::Alter],
         }
     }
@@ -149,6 +156,7 @@ impl<'a> Resource<'a> {
             ResourceKind::Service => Self::Service(name),
             ResourceKind::Connector => Self::Connector(name),
             ResourceKind::Secret => Self::Secret(name),
+            ResourceKind::Transaction => Self::Transaction(name),
             ResourceKind::Cluster => Self::Cluster,
             ResourceKind::Access => Self::Access,
         }
@@ -171,8 +179,8 @@ impl<'a> Resource<'a> {
             Self::Job(name) => drop(JobName::parse(name)?),
             Self::Service(name) => drop(ServiceType::parse(name)?),
             Self::Connector(name) => drop(WorkName::parse(name)?),
-            Self::Secret("") => return Err(ResourceError::Unreadable),
-            Self::Secret(_) | Self::Cluster | Self::Access => {}
+            Self::Secret("") | Self::Transaction("") => return Err(ResourceError::Unreadable),
+            Self::Secret(_) | Self::Transaction(_) | Self::Cluster | Self::Access => {}
         }
         Ok(resource)
     }
@@ -185,6 +193,7 @@ impl<'a> Resource<'a> {
             Self::Service(_) => ResourceKind::Service,
             Self::Connector(_) => ResourceKind::Connector,
             Self::Secret(_) => ResourceKind::Secret,
+            Self::Transaction(_) => ResourceKind::Transaction,
             Self::Cluster => ResourceKind::Cluster,
             Self::Access => ResourceKind::Access,
         }
@@ -203,7 +212,8 @@ impl<'a> Resource<'a> {
             | Self::Job(name)
             | Self::Service(name)
             | Self::Connector(name)
-            | Self::Secret(name) => name,
+            | Self::Secret(name)
+            | Self::Transaction(name) => name,
             Self::Cluster | Self::Access => "",
         }
     }
