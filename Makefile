@@ -281,6 +281,23 @@ test-go: dev ## Test all Go modules with real nodes, and install them from a loc
 test-kafka: dev ## Write and read with Kafka's clients for Java, Go, Node.js and Python while a node is killed (needs Go 1.21 or newer)
 	@tests/kafka/run $(BINARY)
 
+APPLICATION = .ci/languages && tests/applications/run $(@:test-%=%) $(NODE_DIRECTORY)/flotilla $(APPLICATION_ARGS)
+.PHONY: test-streams
+test-streams: $(NODE_TARGET) ## Count 1,000,000 words with Kafka Streams and exactly_once_v2 while nodes and instances are killed (APPLICATION_ARGS=--help)
+	@$(APPLICATION)
+
+.PHONY: test-flink
+test-flink: $(NODE_TARGET) ## The same with Flink and its exactly-once sink
+	@$(APPLICATION)
+
+.PHONY: test-spring
+test-spring: $(NODE_TARGET) ## Copy 1,000,000 records with transactions of Spring Kafka, under the same kills
+	@$(APPLICATION)
+
+.PHONY: test-connect
+test-connect: $(NODE_TARGET) ## The same with an exactly-once source of Kafka Connect
+	@$(APPLICATION)
+
 .PHONY: test-browser
 test-browser: dev ## Test web pages that follow a topic and publish records, in Chromium
 	@.ci/test-browser $(BINARY)
@@ -471,6 +488,11 @@ compare-services: build ## Compare request and reply between two services with N
 compare-topics: build ## Compare the creation of 100 topics with Apache Kafka, and measure the cost of 1,000 topics, in about 2 minutes
 	@.ci/languages kcat
 	@$(COMPARISON).topics $(DIST)/flotilla
+
+.PHONY: compare-transactions
+compare-transactions: build ## Compare transactions per second and the time to commit with Apache Kafka (ROUNDS=, SECONDS=)
+	@.ci/languages kcat
+	@benches/kafka/transactions $(DIST)/flotilla $(or $(ROUNDS),3) $(or $(SECONDS),10)
 
 # Built from source, and not in the target directory of the workspace, which it would lock.
 $(CARGO_DENY):
