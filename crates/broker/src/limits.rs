@@ -49,6 +49,12 @@ pub(crate) const FETCH_WAIT_MS_MAX: u32 = 60_000;
 
 /// Maximum number of assignment strategies of a member of a group with Kafka's classic protocol.
 pub(crate) const GROUP_PROTOCOLS_MAX: usize = 16;
+/// Maximum length of the group id of a Kafka client that is stored, in bytes. A longer one works, but is listed in a shortened form.
+pub(crate) const GROUP_NAME_BYTES_MAX: usize = 4_096;
+/// Maximum size of all topic names that a member with Kafka's consumer protocol subscribes to, in bytes.
+pub(crate) const KAFKA_SUBSCRIPTION_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of the pattern of a member with Kafka's consumer protocol, including the topics that it also names, in bytes.
+pub(crate) const KAFKA_PATTERN_BYTES_MAX: usize = 64 << 10;
 /// Length at which the error of an unhealthy instance is cut, in bytes.
 pub(crate) const INSTANCE_ERROR_BYTES_MAX: usize = 512;
 /// Time for which the inbox of a service recognises the id of a message that is sent again, in milliseconds.

@@ -12,6 +12,7 @@ mod caller;
 mod codec;
 mod connector_question;
 mod connector_topics;
+pub mod group_names;
 mod grpc_timeout;
 mod hello;
 mod history;

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! `handlers` has one file for each request, `codec` is the wire format, `session` is the state of a connection, and
-//! `mapping` translates ACLs, names and settings.
+//! `mapping` translates ACLs, quotas and settings.
 //!
 //! Record batches pass through as they are: Flotilla stores them in Kafka's format. Clients learn the addresses of the
 //! leaders from the metadata, and send their requests there. A node refuses batches for partitions that another one leads.

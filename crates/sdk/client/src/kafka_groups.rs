@@ -13,11 +13,12 @@ pub use flotilla_protocol::internal::v1::{
     SyncClassicResponse, TopicPartitions, consumer_heartbeat_request,
 };
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-pub use flotilla_protocol::v1::GroupSummary;
-use flotilla_protocol::v1::ListGroupsRequest;
+pub use flotilla_protocol::v1::{CommittedOffset, GetCommittedOffsetsResponse, GroupSummary};
+use flotilla_protocol::v1::{GetCommittedOffsetsRequest, ListGroupsRequest};
+use flotilla_types::GroupId;
 
 use crate::ClientError;
-use crate::core::{Core, within};
+use crate::core::{Core, Repeat, within};
 use crate::groups::offsets::groups_client;
 
 /// Timeout of a call. Kafka's clients retry by themselves, possibly on another node.
@@ -52,6 +53,22 @@ impl KafkaGroups {
         commit(KafkaCommitRequest) -> KafkaOutcome;
         delete_offsets(DeleteOffsetsRequest) -> KafkaOutcome;
         describe(DescribeKafkaGroupRequest) -> KafkaGroup;
+    }
+
+    /// All committed offsets of a group, sorted by topic and partition.
+    pub async fn committed(
+        &self,
+        group: &GroupId,
+    ) -> Result<GetCommittedOffsetsResponse, ClientError> {
+        let request = GetCommittedOffsetsRequest {
+            group_id: group.to_string(),
+            topics: Vec::new(),
+        };
+        let send = |channel, timeout: Duration| {
+            let request = within(timeout, request.clone());
+            async move { groups_client(channel).get_committed_offsets(request).await }
+        };
+        self.core.call(Repeat::Always, send).await
     }
 
     /// The groups of all protocols.

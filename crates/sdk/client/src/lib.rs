@@ -155,7 +155,7 @@ pub use flotilla_types::{
 #[doc(hidden)]
 pub use batches::{BatchQuery, BatchReader, StoredBatches};
 #[doc(hidden)]
-pub use flotilla_protocol::{InternalUse, attempts_topic, progress_topic};
+pub use flotilla_protocol::{InternalUse, attempts_topic, group_names, progress_topic};
 #[doc(hidden)]
 pub use flotilla_types::{
     CallerCredentials, CallerCredentials as Shown, bearer, internal_names, keep_freed_memory,

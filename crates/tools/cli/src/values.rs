@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use flotilla_batch::Compression;
-use flotilla_types::{NodeId, PartitionIndex};
+use flotilla_client::group_names::stored_id;
+use flotilla_types::{GroupId, NameError, NodeId, PartitionIndex};
 
 /// `KEY=VALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +20,14 @@ pub(crate) struct Rate(f64);
 impl Rate {
     pub(crate) const fn per_second(self) -> f64 {
         self.0
+    }
+}
+
+/// The id of a group, or the name that Kafka's clients use for it.
+pub(crate) fn parse_group(text: &str) -> Result<GroupId, NameError> {
+    match GroupId::parse(text) {
+        Err(_) if !text.is_empty() => GroupId::parse(&stored_id(text)),
+        parsed => parsed,
     }
 }
 

@@ -58,6 +58,7 @@ pub(super) fn offset_messages(metadata: &MetadataState, group: &Group) -> Vec<v1
             offset: committed.offset.get(),
             metadata: committed.metadata.clone(),
             committed_at_ms: committed.committed_at.as_millis(),
+            leader_epoch: committed.leader_epoch,
         })
     });
     let mut offsets: Vec<_> = offsets.collect();

@@ -1,6 +1,6 @@
 //! Access rules in the form of Kafka's ACLs. An ACL that no rule expresses exactly is refused.
 
-use crate::mapping::group_names::{escape, unescape};
+use flotilla_client::group_names::{escape, stored_id, unescape};
 
 /// In a filter: any value.
 const ANY: i8 = 1;
@@ -75,7 +75,7 @@ impl Acl {
         let is_plain = !name.is_empty() && escape(name) == name;
         let pattern = match self.pattern_type {
             LITERAL if is_plain || name == "*" => name.to_owned(),
-            LITERAL if self.resource_type == GROUP => escape(name),
+            LITERAL if self.resource_type == GROUP && !name.is_empty() => stored_id(name),
             PREFIXED if is_plain => format!("{name}*"),
             _ => return Err("the resource must be *, or a name or prefix of A-Z a-z 0-9 . _ -"),
         };

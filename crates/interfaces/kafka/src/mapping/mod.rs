@@ -1,6 +1,5 @@
-//! Translates between the terms of Kafka and those of Flotilla: ACLs, group ids and topic settings.
+//! Translates between the terms of Kafka and those of Flotilla: ACLs, quotas and settings.
 
 pub(crate) mod acl;
-pub(crate) mod group_names;
 pub(crate) mod quotas;
 pub(crate) mod topic_settings;

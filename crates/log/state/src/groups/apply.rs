@@ -389,6 +389,7 @@ fn store(
         offset: commit.offset,
         metadata: commit.metadata.clone(),
         committed_at: now,
+        leader_epoch: None,
     };
     offsets.insert(commit.partition, committed);
     Ok(())

@@ -19,6 +19,7 @@ pub struct Group {
     pub(super) last_assignment_version: u64,
     pub(super) settled: Settled,
     pub(super) protocol: GroupProtocol,
+    pub(super) full_name: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +58,8 @@ pub struct CommittedOffset {
     pub offset: Offset,
     pub metadata: String,
     pub committed_at: Timestamp,
+    /// The leader epoch of the last record that was read, if a Kafka client has sent it. From format level 2 on.
+    pub leader_epoch: Option<u32>,
 }
 
 impl Group {
@@ -70,6 +73,7 @@ impl Group {
             last_assignment_version: 0,
             settled: Settled::default(),
             protocol: GroupProtocol::Flotilla,
+            full_name: None,
         }
     }
 
@@ -80,6 +84,11 @@ impl Group {
 
     pub fn protocol(&self) -> &GroupProtocol {
         &self.protocol
+    }
+
+    /// The id that Kafka's clients use, if the id of the group is a shortened form of it.
+    pub fn full_name(&self) -> Option<&str> {
+        self.full_name.as_deref()
     }
 
     /// Increases when the set of members or a subscription changes. An assignment is computed for one version.

@@ -66,6 +66,8 @@ struct GroupImage {
     /// `None` means our own protocol, as before format level 1.
     #[n(8)]
     protocol: Option<GroupProtocol>,
+    #[n(15)]
+    full_name: Option<String>,
 }
 
 #[derive(Encode, Decode)]
@@ -112,6 +114,8 @@ struct OffsetImage {
     committed_at_ms: i64,
     #[n(4)]
     metadata: String,
+    #[n(5)]
+    leader_epoch: Option<u32>,
 }
 
 impl CoordinatorState {
@@ -180,6 +184,7 @@ fn group_image(id: &GroupId, group: &Group) -> GroupImage {
             .collect(),
         settled: settled_image(&group.settled),
         protocol: (group.protocol != GroupProtocol::Flotilla).then(|| group.protocol.clone()),
+        full_name: group.full_name.clone(),
     }
 }
 
@@ -247,6 +252,7 @@ fn read_group(image: GroupImage) -> Result<(GroupId, Group), DecodeError> {
             .transpose()?
             .unwrap_or_default(),
         protocol: image.protocol.unwrap_or_default(),
+        full_name: image.full_name,
     };
     ensure(group.has_one_protocol(), "members use different protocols")?;
     check_versions(&group)?;
@@ -345,6 +351,7 @@ fn offset_image(partition: &PartitionId, committed: &CommittedOffset) -> OffsetI
         offset: committed.offset.get(),
         committed_at_ms: committed.committed_at.as_millis(),
         metadata: committed.metadata.clone(),
+        leader_epoch: committed.leader_epoch,
     }
 }
 
@@ -353,6 +360,7 @@ fn read_offset(image: OffsetImage) -> (PartitionId, CommittedOffset) {
         offset: Offset::new(image.offset),
         metadata: image.metadata,
         committed_at: Timestamp::from_millis(image.committed_at_ms),
+        leader_epoch: image.leader_epoch,
     };
     (partition_id(image.topic, image.index), committed)
 }

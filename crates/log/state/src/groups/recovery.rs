@@ -23,6 +23,7 @@ impl CoordinatorState {
                     return false;
                 };
                 if committed.offset > end {
+                    committed.leader_epoch = None;
                     moved.push(MovedOffset {
                         group: id.clone(),
                         partition,

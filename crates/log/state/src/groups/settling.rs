@@ -77,6 +77,7 @@ impl Group {
                         offset: *offset,
                         metadata: String::new(),
                         committed_at: now,
+                        leader_epoch: None,
                     });
             }
         }

@@ -52,6 +52,13 @@ pub struct GroupMember {
 impl Admin {
     /// Lists all consumer groups, sorted by id.
     pub async fn list_groups(&self) -> Result<Vec<GroupSummary>, ClientError> {
+        let groups = self.list_named_groups().await?;
+        Ok(groups.into_iter().map(|(group, _)| group).collect())
+    }
+
+    /// Like [`Self::list_groups`], with the name that Kafka's clients use for each group. It differs from the id if it is too
+    /// long for an id, or has other characters.
+    pub async fn list_named_groups(&self) -> Result<Vec<(GroupSummary, String)>, ClientError> {
         let send = |channel, timeout| {
             let request = within(timeout, v1::ListGroupsRequest {});
             async move { groups_client(channel).list_groups(request).await }
@@ -126,12 +133,14 @@ impl Admin {
     }
 }
 
-fn read_summary(group: v1::GroupSummary) -> Result<GroupSummary, ClientError> {
-    Ok(GroupSummary {
+fn read_summary(group: v1::GroupSummary) -> Result<(GroupSummary, String), ClientError> {
+    let summary = GroupSummary {
         group: GroupId::parse(&group.group_id).map_err(ApiError::from)?,
         members: group.members,
         generation: Generation::new(group.generation),
-    })
+    };
+    let name = crate::group_names::name_of(&group.group_id, group.full_name.as_deref());
+    Ok((summary, name))
 }
 
 fn read_member(member: v1::GroupMember) -> Result<GroupMember, ClientError> {

@@ -166,6 +166,7 @@ fn committed(offsets: &BTreeMap<u32, u64>) -> Vec<v1::CommittedOffset> {
             offset: *offset,
             metadata: String::new(),
             committed_at_ms: 7,
+            leader_epoch: None,
         })
         .collect()
 }

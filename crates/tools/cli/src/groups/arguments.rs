@@ -5,7 +5,7 @@ use flotilla_client::{GroupId, PartitionIndex, TopicName};
 
 use crate::prompt::Confirmation;
 use crate::records::Start;
-use crate::values::parse_partition;
+use crate::values::{parse_group, parse_partition};
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum GroupCommand {
@@ -24,14 +24,14 @@ pub enum GroupCommand {
 #[derive(Args, Clone, Debug)]
 pub struct DescribeArgs {
     /// Id of the group
-    #[arg(value_parser = GroupId::parse)]
+    #[arg(value_parser = parse_group)]
     pub(super) group: GroupId,
 }
 
 #[derive(Args, Clone, Debug)]
 pub struct DeleteArgs {
     /// Id of the group
-    #[arg(value_parser = GroupId::parse)]
+    #[arg(value_parser = parse_group)]
     pub(super) group: GroupId,
     #[command(flatten)]
     pub(super) confirmation: Confirmation,
@@ -40,7 +40,7 @@ pub struct DeleteArgs {
 #[derive(Args, Clone, Debug)]
 pub struct ResetArgs {
     /// Id of the group; a missing group is created
-    #[arg(value_parser = GroupId::parse)]
+    #[arg(value_parser = parse_group)]
     pub(super) group: GroupId,
     /// Topic whose offsets to set
     #[arg(long, value_name = "TOPIC", value_parser = TopicName::parse)]

@@ -43,7 +43,7 @@ async fn list(
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
-    let groups = admin.list_groups().await;
+    let groups = admin.list_named_groups().await;
     let groups = groups.map_err(CommandError::cluster("list groups"))?;
     render::summaries(&groups, format, output)?;
     Ok(Exit::Done)

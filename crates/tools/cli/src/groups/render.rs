@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use flotilla_api_json::GroupLine;
+use flotilla_client::group_names::unescape;
 use flotilla_client::{
-    GroupDescription, GroupMember, GroupSummary, HeldPartition, PartitionLag, Subscription,
+    GroupDescription, GroupId, GroupMember, GroupSummary, HeldPartition, PartitionLag, Subscription,
 };
 use serde::Serialize;
 
@@ -12,7 +13,8 @@ use super::arguments::ResetArgs;
 use super::reset::Step;
 use crate::Output;
 use crate::error::CommandError;
-use crate::output::{OutputFormat, Table, or_dash};
+use crate::output::{OutputFormat, Table, one_line, or_dash};
+use crate::values::parse_group;
 
 #[derive(Serialize)]
 struct GroupJson<'a> {
@@ -73,16 +75,16 @@ struct StepJson {
 }
 
 pub(super) fn summaries(
-    groups: &[GroupSummary],
+    groups: &[(GroupSummary, String)],
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
             let mut table = Table::new(["GROUP", "MEMBERS", "GENERATION"]);
-            for group in groups {
+            for (group, name) in groups {
                 table.row([
-                    group.group.to_string(),
+                    shown(&group.group, name),
                     group.members.to_string(),
                     group.generation.to_string(),
                 ]);
@@ -93,6 +95,14 @@ pub(super) fn summaries(
             let groups: Vec<_> = groups.iter().map(GroupLine::from).collect();
             output.json(&serde_json::json!({ "groups": groups }))
         }
+    }
+}
+
+/// The name, unless `parse_group` would take it for another group.
+fn shown(id: &GroupId, name: &str) -> String {
+    match parse_group(name) {
+        Ok(parsed) if parsed == *id => one_line(name),
+        _ => id.to_string(),
     }
 }
 
@@ -152,7 +162,7 @@ fn write_tables(
 ) -> Result<(), CommandError> {
     output.line(format_args!(
         "group {}: generation {}, {} members, node {} leads its coordinator",
-        group.group,
+        shown(&group.group, &unescape(group.group.as_str())),
         group.generation,
         group.members.len(),
         group.coordinator
@@ -394,11 +404,14 @@ mod tests {
 
     #[test]
     fn list_has_one_line_per_group() {
-        let groups = [GroupSummary {
-            group: GroupId::parse("billing").unwrap(),
-            members: 2,
-            generation: Generation::new(7),
-        }];
+        let groups = [(
+            GroupSummary {
+                group: GroupId::parse("billing").unwrap(),
+                members: 2,
+                generation: Generation::new(7),
+            },
+            "billing".to_owned(),
+        )];
         let (mut output, captured) = Captured::new();
         summaries(&groups, OutputFormat::Table, &mut output).unwrap();
         assert_eq!(

@@ -21,7 +21,7 @@ pub struct ConsumeArgs {
     /// Read as a member of this consumer group. The members share the partitions. Reading starts at the
     /// committed offsets of the group, and the offsets of printed records are committed. The command waits
     /// for new records until --count is reached or it is interrupted
-    #[arg(long, value_name = "GROUP", value_parser = GroupId::parse, conflicts_with = "partitions")]
+    #[arg(long, value_name = "GROUP", value_parser = crate::values::parse_group, conflicts_with = "partitions")]
     pub(super) group: Option<GroupId>,
     /// With --group: read all topics whose full name matches this regular expression, including new ones
     #[arg(

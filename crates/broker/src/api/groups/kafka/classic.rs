@@ -45,6 +45,7 @@ impl LedGroup<'_> {
             protocols: protocols.collect(),
         })
         .await?;
+        self.keep_name(request.full_name.as_deref()).await?;
         if request.is_new {
             tracing::info!(group = %self.id, member = %claim.member, "member joined a consumer group");
         }

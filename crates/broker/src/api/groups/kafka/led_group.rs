@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
+use flotilla_protocol::group_names::stored_id;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::kafka::{KafkaCommand, KafkaRejection};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Group};
+use flotilla_state::metadata::FormatLevel;
 use flotilla_types::{GroupId, MemberId};
 use tokio::time::Instant;
 
@@ -15,6 +17,10 @@ use crate::api::groups::membership::{leave, propose, require_member, wait_for_ch
 use crate::api::sessions::Sessions;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::limits::GROUP_NAME_BYTES_MAX;
+
+/// From this format level on, groups store their full names and the leader epochs of their offsets.
+pub(super) const DETAILS_LEVEL: FormatLevel = FormatLevel::new(2);
 
 /// Maximum time for which one call waits for other members. It is below the timeout of the call.
 const WAIT_MAX: Duration = Duration::from_secs(3);
@@ -33,6 +39,7 @@ pub(super) enum KafkaCallError {
     Refused(KafkaRejection),
     /// Also a part of the response, because Kafka's clients distinguish it from a denial for the group.
     TopicDenied,
+    InvalidPattern,
     Error(ApiError),
 }
 
@@ -91,6 +98,20 @@ impl LedGroup<'_> {
             outcome => unreachable!(
                 "invariant: the outcome is of the kind of its command, not {outcome:?}"
             ),
+        }
+    }
+
+    /// Stores the name of a group with a shortened id, so that lists can show it.
+    pub(super) async fn keep_name(&self, name: Option<&str>) -> Result<(), KafkaCallError> {
+        let is_kept = |name: &&str| {
+            name.len() <= GROUP_NAME_BYTES_MAX
+                && self.node.state().format_level() >= DETAILS_LEVEL
+                && self.look(|group| Ok(group.full_name().is_none())) == Ok(true)
+                && stored_id(name) == self.id.as_str()
+        };
+        match name.filter(is_kept).map(str::to_owned) {
+            Some(name) => self.propose(KafkaCommand::KeepName { name }).await,
+            None => Ok(()),
         }
     }
 

@@ -1,10 +1,13 @@
 //! Commits and deletes offsets. As in Kafka, an offset may be above the high watermark.
 
+use std::collections::BTreeSet;
+
 use flotilla_protocol::internal::v1 as internal;
-use flotilla_state::groups::kafka::{KafkaCommand, KafkaCommit};
+use flotilla_state::groups::kafka::{KafkaCommand, KafkaCommit, KafkaRejection};
+use flotilla_state::groups::{Member, Subscription};
 use flotilla_types::{Offset, PartitionId, PartitionIndex, TopicId};
 
-use super::led_group::{KafkaCallError, LedGroup};
+use super::led_group::{DETAILS_LEVEL, KafkaCallError, LedGroup};
 use super::messages::{read_claim, read_partitions};
 use crate::core::errors;
 
@@ -19,6 +22,7 @@ impl LedGroup<'_> {
             .transpose()?;
         self.require_consume_all(&request.offsets)?;
         let member = claim.as_ref().map(|claim| claim.member.clone());
+        let keeps_epochs = self.node.state().format_level() >= DETAILS_LEVEL;
         let commits = request.offsets.into_iter().map(|commit| KafkaCommit {
             partition: PartitionId {
                 topic: TopicId::new(commit.topic_id),
@@ -26,10 +30,12 @@ impl LedGroup<'_> {
             },
             offset: commit.offset.map(Offset::new),
             metadata: commit.metadata,
+            leader_epoch: commit.leader_epoch.filter(|_| keeps_epochs),
         });
         let commits = commits.collect();
         self.propose(KafkaCommand::Commit { claim, commits })
             .await?;
+        self.keep_name(request.full_name.as_deref()).await?;
         // Heartbeats wait behind the offset commits of the same connection.
         if let Some(member) = member {
             self.note_heartbeat(&member);
@@ -59,8 +65,28 @@ impl LedGroup<'_> {
         request: internal::DeleteOffsetsRequest,
     ) -> Result<internal::KafkaOutcome, KafkaCallError> {
         let partitions = read_partitions(&self.node.state(), &request.partitions);
+        let topics = partitions.iter().map(|partition| partition.topic);
+        if self.is_subscribed_to_any(&topics.collect()) {
+            return Err(KafkaRejection::SubscribedToTopic.into());
+        }
         self.propose(KafkaCommand::DeleteOffsets { partitions })
             .await?;
         Ok(internal::KafkaOutcome::default())
+    }
+
+    /// The assigned partitions stand for the topics of a pattern.
+    fn is_subscribed_to_any(&self, topics: &BTreeSet<TopicId>) -> bool {
+        let metadata = self.node.state();
+        let is_subscribed = |member: &Member| match &member.subscription {
+            Subscription::Topics(names) => {
+                let mut known = topics.iter().filter_map(|id| metadata.topic(*id));
+                known.any(|topic| names.binary_search(&topic.name).is_ok())
+            }
+            Subscription::Pattern(_) => {
+                let mut assigned = member.held.keys().chain(&member.awaited);
+                assigned.any(|partition| topics.contains(&partition.topic))
+            }
+        };
+        self.look(|group| Ok(group.members().values().any(is_subscribed))) == Ok(true)
     }
 }

@@ -175,6 +175,7 @@ macro_rules! coordinator_calls {
                     Err(KafkaCallError::Error(error)) => return Err(error),
                     Err(KafkaCallError::Refused(refusal)) => refusal_message(refusal),
                     Err(KafkaCallError::TopicDenied) => internal::Refusal::TopicDenied,
+                    Err(KafkaCallError::InvalidPattern) => internal::Refusal::InvalidPattern,
                 };
                 let mut response = Self::Response::default();
                 response.set_refusal(refusal);

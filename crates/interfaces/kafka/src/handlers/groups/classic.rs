@@ -1,6 +1,7 @@
 //! JoinGroup, SyncGroup, Heartbeat and LeaveGroup: the classic protocol.
 
 use flotilla_client::Client;
+use flotilla_client::group_names::{escape, name_if_shortened};
 use flotilla_client::kafka_groups::{
     AssignmentProtocol, ClassicHeartbeatRequest, ClassicShare, JoinClassicRequest,
     JoinClassicResponse, KafkaLeaveRequest, MemberClaim, SyncClassicRequest, SyncClassicResponse,
@@ -8,12 +9,13 @@ use flotilla_client::kafka_groups::{
 use flotilla_types::limits::{SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 
 use super::consumer_format::{read_assignment, read_subscription};
-use super::{CONSUMERS, accepted, error_of, group_error, member_settings, read_claim};
+use super::{
+    CONSUMERS, accepted, error_of, group_error, group_of_member, member_settings, read_claim,
+};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 use crate::handlers::{Call, Handled};
-use crate::mapping::group_names::escape;
 
 /// The first version of SyncGroup and Heartbeat with an instance id.
 const INSTANCE_ID_SINCE: i16 = 3;
@@ -25,7 +27,7 @@ pub(in crate::handlers) async fn join(
     response: &mut Writer,
 ) -> Handled {
     let version = call.version;
-    let group_id = escape(&request.string()?);
+    let group = request.string()?;
     let session_timeout_ms = request.u32()?;
     let rebalance_timeout_ms = if version >= 1 { request.i32()? } else { -1 };
     let mut member_id = request.string()?;
@@ -54,7 +56,8 @@ pub(in crate::handlers) async fn join(
     } else {
         let of_consumer = protocols.first().filter(|_| protocol_type == CONSUMERS);
         let request = JoinClassicRequest {
-            group_id,
+            group_id: group_of_member(&group),
+            full_name: name_if_shortened(&group),
             claim: Some(MemberClaim {
                 member_id: member_id.clone(),
                 instance_id,
@@ -142,7 +145,7 @@ pub(in crate::handlers) async fn sync(
     response: &mut Writer,
 ) -> Handled {
     let version = call.version;
-    let group_id = escape(&request.string()?);
+    let group_id = group_of_member(&request.string()?);
     let claim = Some(read_claim(request, call.field_since(INSTANCE_ID_SINCE))?);
     if version >= 5 {
         let (_type, _protocol) = (request.nullable_string()?, request.nullable_string()?);
@@ -199,7 +202,7 @@ pub(in crate::handlers) async fn heartbeat(
     response: &mut Writer,
 ) -> Handled {
     let request = ClassicHeartbeatRequest {
-        group_id: escape(&request.string()?),
+        group_id: group_of_member(&request.string()?),
         claim: Some(read_claim(request, call.field_since(INSTANCE_ID_SINCE))?),
     };
     let outcome = client.kafka_groups().classic_heartbeat(&request).await;
@@ -218,7 +221,7 @@ pub(in crate::handlers) async fn leave(
     response: &mut Writer,
 ) -> Handled {
     let version = call.version;
-    let group_id = escape(&request.string()?);
+    let group_id = group_of_member(&request.string()?);
     let members = match version {
         ..3 => vec![(request.string()?, None)],
         _ => request.structures(|request| {

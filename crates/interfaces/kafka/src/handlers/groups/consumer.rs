@@ -1,5 +1,6 @@
 //! ConsumerGroupHeartbeat: the only request of the consumer protocol (KIP-848).
 
+use flotilla_client::group_names::{escape, name_if_shortened};
 use flotilla_client::kafka_groups::consumer_heartbeat_request::{Owned, Topics};
 use flotilla_client::kafka_groups::{
     ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, KafkaLeaveRequest, MemberClaim,
@@ -7,13 +8,12 @@ use flotilla_client::kafka_groups::{
 };
 use flotilla_client::{Client, TopicId};
 
-use super::{accepted, group_error, member_settings};
+use super::{accepted, group_error, group_of_member, member_settings};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
 use crate::handlers::response_error::{ResponseError, write_error};
 use crate::handlers::{Call, Handled};
-use crate::mapping::group_names::escape;
 use crate::session::topic_ids::{from_uuid, to_uuid};
 
 /// Epochs with a special meaning.
@@ -32,7 +32,7 @@ pub(in crate::handlers) async fn heartbeat(
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
-    let group_id = escape(&request.string()?);
+    let group = request.string()?;
     let (mut member_id, epoch) = (request.string()?, request.i32()?);
     let (instance_id, _rack) = (request.nullable_string()?, request.nullable_string()?);
     let rebalance_timeout_ms = request.i32()?;
@@ -55,7 +55,7 @@ pub(in crate::handlers) async fn heartbeat(
     let outcome = match assignor.as_deref() {
         _ if epoch < JOINS => {
             let request = KafkaLeaveRequest {
-                group_id,
+                group_id: group_of_member(&group),
                 claim,
                 comes_back: epoch == RESTARTS,
             };
@@ -63,7 +63,8 @@ pub(in crate::handlers) async fn heartbeat(
         }
         assignor @ (None | Some("uniform" | "range")) => {
             let request = ConsumerHeartbeatRequest {
-                group_id,
+                group_id: group_of_member(&group),
+                full_name: name_if_shortened(&group),
                 claim,
                 settings: Some(member_settings(
                     call,
@@ -136,6 +137,10 @@ fn with_message(error: KafkaError) -> ResponseError {
             "another member uses this group.instance.id: stop it first"
         }
         KafkaError::GROUP_MAX_SIZE_REACHED => "the group or its coordinator is full",
+        KafkaError::INVALID_REGULAR_EXPRESSION => {
+            "the pattern is not a valid regular expression, or is too complex"
+        }
+        KafkaError::TOPIC_AUTHORIZATION_FAILED => "the caller may not consume one of the topics",
         _ => "this membership has ended",
     };
     ResponseError::new(error, message)

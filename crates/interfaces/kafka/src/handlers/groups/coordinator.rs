@@ -4,6 +4,7 @@
 use std::collections::HashSet;
 
 use flotilla_client::Client;
+use flotilla_client::group_names::name_of;
 use flotilla_client::kafka_groups::GroupSummary;
 use flotilla_types::partition_of_key;
 
@@ -16,7 +17,6 @@ use crate::handlers::cluster::{Broker, Brokers, NO_NODE, number, write_broker};
 use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
 use crate::handlers::{Call, Handled, transactions};
-use crate::mapping::group_names::unescape;
 
 /// The kinds of keys.
 const GROUP: i8 = 0;
@@ -102,7 +102,7 @@ pub(in crate::handlers) async fn list(
         passes(&states, &group.state) && passes(&types, group_type(&group.protocol))
     });
     response.array(groups, |response, group| {
-        response.string(&unescape(&group.group_id));
+        response.string(&name_of(&group.group_id, group.full_name.as_deref()));
         response.string(&group.protocol_type);
         if version >= 4 {
             response.string(&group.state);

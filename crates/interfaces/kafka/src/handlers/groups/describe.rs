@@ -1,5 +1,6 @@
 //! DescribeGroups, ConsumerGroupDescribe and DeleteGroups, for the groups of all protocols.
 
+use flotilla_client::group_names::{stored_id, unescape};
 use flotilla_client::kafka_groups::{
     DescribeKafkaGroupRequest, KafkaGroup, KafkaGroupMember, TopicPartitions,
 };
@@ -13,7 +14,6 @@ use crate::handlers::cluster::NOT_ASKED;
 use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
 use crate::handlers::{Call, Handled};
-use crate::mapping::group_names::{escape, unescape};
 use crate::session::topic_ids::to_uuid;
 
 const CLASSIC: &str = "classic";
@@ -155,7 +155,7 @@ async fn describe_all(
     let mut groups = Vec::with_capacity(ids.len());
     for id in ids {
         let request = DescribeKafkaGroupRequest {
-            group_id: escape(&id),
+            group_id: stored_id(&id),
         };
         groups.push((
             id,

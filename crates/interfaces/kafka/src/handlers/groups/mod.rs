@@ -7,6 +7,7 @@ pub(super) mod coordinator;
 pub(super) mod describe;
 pub(super) mod offsets;
 
+use flotilla_client::group_names::{escape, stored_id};
 use flotilla_client::kafka_groups::{KafkaOutcome, MemberClaim, MemberSettings};
 use flotilla_client::{ClientError, GroupId};
 use flotilla_types::limits::NAME_BYTES_MAX;
@@ -16,7 +17,6 @@ use super::response_error::ResponseError;
 use crate::codec::apis::VersionedField;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
-use crate::mapping::group_names::escape;
 
 /// The protocol type of groups that read partitions.
 const CONSUMERS: &str = "consumer";
@@ -49,8 +49,16 @@ fn member_settings(
     }
 }
 
+/// The stored id for a request of a member. As in Kafka, the group with the empty id can have offsets, but no members.
+fn group_of_member(id: &str) -> String {
+    match id {
+        "" => String::new(),
+        id => stored_id(id),
+    }
+}
+
 fn parse_group(id: &str) -> Result<GroupId, ResponseError> {
-    GroupId::parse(&escape(id))
+    GroupId::parse(&stored_id(id))
         .map_err(|error| ResponseError::new(KafkaError::INVALID_GROUP_ID, error.to_string()))
 }
 

@@ -3,10 +3,11 @@
 use std::collections::{HashMap, HashSet};
 
 use flotilla_client::admin::TopicDescription;
+use flotilla_client::group_names::{name_if_shortened, stored_id};
 use flotilla_client::kafka_groups::{
-    DeleteOffsetsRequest, KafkaCommitRequest, KafkaOffset, TopicPartitions,
+    CommittedOffset, DeleteOffsetsRequest, KafkaCommitRequest, KafkaOffset, TopicPartitions,
 };
-use flotilla_client::{Client, CommittedOffset, ErrorCode};
+use flotilla_client::{Client, ErrorCode, TopicId};
 use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
 
 use super::{error_of, group_error, parse_group, read_claim};
@@ -18,7 +19,6 @@ use crate::handlers::repeats::{merged, merged_distinct};
 use crate::handlers::response_error::{ResponseError, code_of};
 use crate::handlers::topic_key::{Partitions, TopicKey};
 use crate::handlers::{Call, Handled};
-use crate::mapping::group_names::escape;
 use crate::session::topic_ids::to_uuid;
 
 /// The first version of OffsetCommit and OffsetFetch with topic ids.
@@ -35,7 +35,7 @@ pub(in crate::handlers) async fn commit(
     response: &mut Writer,
 ) -> Handled {
     let version = call.version;
-    let group_id = escape(&request.string()?);
+    let group = request.string()?;
     let claim = Some(read_claim(request, call.field_since(INSTANCE_ID_SINCE))?)
         .filter(|claim| claim.generation > 0);
     if version <= 4 {
@@ -43,38 +43,40 @@ pub(in crate::handlers) async fn commit(
     }
     let topics = TopicKey::read_all(request, call.field_since(TOPIC_ID_SINCE), |request| {
         let (index, offset) = (request.u32()?, request.i64()?);
-        if version >= 6 {
-            let _leader_epoch = request.i32()?;
-        }
+        let epoch = if version >= 6 { request.i32()? } else { -1 };
         let metadata = request.nullable_string()?.unwrap_or_default();
         request.end()?;
-        Ok((index, offset, metadata))
+        Ok((index, offset, epoch, metadata))
     })?;
     let (mut offsets, mut checked) = (Vec::new(), Vec::new());
     for (key, partitions) in merged(topics.unwrap_or_default()) {
         let topic = describe(call, client, &key).await;
-        let partitions = partitions.into_iter().map(|(partition, offset, metadata)| {
-            let topic_id = match id_with(&topic, partition) {
-                Ok(_) if metadata.len() > OFFSET_METADATA_BYTES_MAX => {
-                    return (partition, Some(KafkaError::OFFSET_METADATA_TOO_LARGE));
-                }
-                Err(error) => return (partition, Some(error)),
-                Ok(id) => id,
-            };
-            // Some clients commit a negative offset to reset a group.
-            let offset = u64::try_from(offset).ok();
-            offsets.push(KafkaOffset {
-                topic_id,
-                partition,
-                offset,
-                metadata,
+        let partitions = partitions
+            .into_iter()
+            .map(|(partition, offset, epoch, metadata)| {
+                let topic_id = match id_with(&topic, partition) {
+                    Ok(_) if metadata.len() > OFFSET_METADATA_BYTES_MAX => {
+                        return (partition, Some(KafkaError::OFFSET_METADATA_TOO_LARGE));
+                    }
+                    Err(error) => return (partition, Some(error)),
+                    Ok(id) => id,
+                };
+                // Some clients commit a negative offset to reset a group.
+                let offset = u64::try_from(offset).ok();
+                offsets.push(KafkaOffset {
+                    topic_id,
+                    partition,
+                    offset,
+                    metadata,
+                    leader_epoch: u32::try_from(epoch).ok(),
+                });
+                (partition, None)
             });
-            (partition, None)
-        });
         checked.push((key, partitions.collect()));
     }
     let request = KafkaCommitRequest {
-        group_id,
+        group_id: stored_id(&group),
+        full_name: name_if_shortened(&group),
         claim,
         offsets,
     };
@@ -92,7 +94,7 @@ pub(in crate::handlers) async fn delete(
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
-    let group_id = escape(&request.string()?);
+    let group_id = stored_id(&request.string()?);
     let topics = TopicKey::read_all(request, call.field_since(NEVER), Reader::u32)?;
     let (mut whole, mut outcomes) = (KafkaError::NONE, Vec::new());
     for (key, indexes) in merged_distinct(topics.unwrap_or_default()) {
@@ -205,12 +207,12 @@ async fn committed(client: &Client, id: &str) -> Committed {
     // A consumer would skip or repeat records if it started from the offsets of a copy, and cannot be warned.
     match client
         .with_confirmed_reads()
-        .admin()
-        .committed_offsets(&parse_group(id)?, &[])
+        .kafka_groups()
+        .committed(&parse_group(id)?)
         .await
     {
         Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(Vec::new()),
-        committed => committed.map_err(group_error),
+        committed => Ok(committed.map_err(group_error)?.offsets),
     }
 }
 
@@ -222,12 +224,12 @@ fn write_committed(
     version: i16,
 ) {
     let key_of = |one: &CommittedOffset| match version {
-        TOPIC_ID_SINCE.. => TopicKey::Id(to_uuid(one.topic_id)),
-        _ => TopicKey::Name(one.name.topic.to_string()),
+        TOPIC_ID_SINCE.. => TopicKey::Id(to_uuid(TopicId::new(one.topic_id))),
+        _ => TopicKey::Name(one.topic.clone()),
     };
     let offsets = committed.as_deref().unwrap_or_default();
     let topics = offsets.chunk_by(|one, next| one.topic_id == next.topic_id);
-    let index_of = |one: &CommittedOffset| one.name.partition.get();
+    let index_of = |one: &CommittedOffset| one.partition;
     let all = topics
         .clone()
         .map(|topic| (key_of(&topic[0]), topic.iter().map(index_of).collect()));
@@ -253,10 +255,10 @@ fn write_committed(
         found.collect(),
         |response, (index, found): (u32, Option<&CommittedOffset>)| {
             response.i32(index as i32);
-            response.i64(found.map_or(-1, |found| found.offset.get() as i64));
+            response.i64(found.map_or(-1, |found| found.offset as i64));
             if version >= 5 {
-                let unknown_leader_epoch = -1;
-                response.i32(unknown_leader_epoch);
+                let epoch = found.and_then(|found| found.leader_epoch);
+                response.i32(epoch.map_or(-1, |epoch| epoch as i32));
             }
             response.string(found.map_or("", |found| &found.metadata));
             response.i16(code_of(committed));

@@ -144,6 +144,10 @@ impl Group {
                 self.store_all(commits, now)
             }
             KafkaCommand::DeleteOffsets { partitions } => self.delete_offsets(partitions),
+            KafkaCommand::KeepName { name } => {
+                self.full_name = Some(name.clone());
+                Ok(())
+            }
         }
     }
 
@@ -170,6 +174,7 @@ impl Group {
                 offset,
                 metadata: commit.metadata.clone(),
                 committed_at: now,
+                leader_epoch: commit.leader_epoch,
             });
             match committed {
                 Some(committed) => self.offsets.insert(commit.partition, committed),

@@ -80,6 +80,7 @@ fn commit(claim: MemberClaim) -> KafkaCommand {
         partition: partition(0),
         offset: Some(Offset::new(7)),
         metadata: String::new(),
+        leader_epoch: Some(3),
     };
     KafkaCommand::Commit {
         claim: Some(claim),

@@ -83,6 +83,12 @@ pub enum KafkaCommand {
         #[cbor(n(0), with = "stored")]
         partitions: BTreeSet<PartitionId>,
     },
+    /// Stores [`Group::full_name`](crate::groups::Group::full_name) if the group exists. From format level 2 on.
+    #[n(15)]
+    KeepName {
+        #[n(0)]
+        name: String,
+    },
 }
 
 /// A client that joins a group.
@@ -148,4 +154,7 @@ pub struct KafkaCommit {
     pub offset: Option<Offset>,
     #[n(2)]
     pub metadata: String,
+    /// From format level 2 on.
+    #[n(3)]
+    pub leader_epoch: Option<u32>,
 }
