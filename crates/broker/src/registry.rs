@@ -141,12 +141,14 @@ services! {
         fn delete_topic(v1::DeleteTopicRequest) -> v1::DeleteTopicResponse;
         fn delete_records(v1::DeleteRecordsRequest) -> v1::DeleteRecordsResponse;
         fn find_record(v1::FindRecordRequest) -> v1::FindRecordResponse;
+        fn validate_topic_change(v1::ValidateTopicChangeRequest) -> v1::ValidateTopicChangeResponse;
     }
 
     ReplicaAdmin in ReplicaAdminServer for Clients, ReplicaService = |api| ReplicaService::new(api.node.clone()) => {
         fn set_replication_factor(v1::SetReplicationFactorRequest) -> v1::SetReplicationFactorResponse;
         fn reassign_partitions(v1::ReassignPartitionsRequest) -> v1::ReassignPartitionsResponse;
         fn create_assigned_topic(v1::CreateAssignedTopicRequest) -> v1::CreateAssignedTopicResponse;
+        fn add_assigned_partitions(v1::AddAssignedPartitionsRequest) -> v1::AddAssignedPartitionsResponse;
         fn list_moves(v1::ListMovesRequest) -> v1::ListMovesResponse;
         fn list_placement_risks(v1::ListPlacementRisksRequest) -> v1::ListPlacementRisksResponse;
         fn find_near_replicas(v1::FindNearReplicasRequest) -> v1::FindNearReplicasResponse;

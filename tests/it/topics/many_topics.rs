@@ -19,7 +19,7 @@ use crate::support::topics::name;
 
 const REQUEST_TIMED_OUT: i16 = 7;
 const INVALID_TOPIC: i16 = 17;
-const TOPIC_ALREADY_EXISTS: i16 = 36;
+const INVALID_REQUEST: i16 = 42;
 
 /// Returns the error code of each topic. With one replica, most partitions are on other nodes than the one that is asked.
 async fn create(connection: &mut Connection, names: &[String], timeout_ms: i32) -> Vec<i16> {
@@ -36,7 +36,9 @@ async fn create(connection: &mut Connection, names: &[String], timeout_ms: i32) 
         .with_topics(topics.collect())
         .with_timeout_ms(timeout_ms);
     let topics = connection.ask(7, &request).await.topics;
-    assert!(topics.iter().map(|topic| topic.name.as_str()).eq(names));
+    let mut names = names.to_vec();
+    names.dedup();
+    assert!(topics.iter().map(|topic| topic.name.to_string()).eq(names));
     topics.iter().map(|topic| topic.error_code).collect()
 }
 
@@ -58,10 +60,7 @@ async fn topics_of_one_request_are_changed_concurrently() {
         assert!(node.leaders(&name(topic)).await[0].is_some(), "{topic}");
     }
     let twice = ["twice".to_owned(), "twice".to_owned()];
-    assert_eq!(
-        create(&mut connection, &twice, 0).await,
-        [0, TOPIC_ALREADY_EXISTS]
-    );
+    assert_eq!(create(&mut connection, &twice, 0).await, [INVALID_REQUEST]);
 
     phase("add partitions, and delete the topics");
     let grown = names.iter().map(|name| {
@@ -94,7 +93,7 @@ async fn topics_of_one_request_are_changed_concurrently() {
             .await
             .unwrap()
             .len(),
-        1
+        0
     );
 
     phase("without a majority, the response comes after the timeout of the request");

@@ -152,8 +152,8 @@ pub enum TopicConfigError {
 }
 
 const CLEANUP_POLICY: &str = "cleanup_policy";
-const RETENTION_MS_MIN: u64 = 1_000;
-const RETENTION_BYTES_MIN: u64 = 1 << 20;
+pub(crate) const RETENTION_MS_MIN: u64 = 1_000;
+pub(crate) const RETENTION_BYTES_MIN: u64 = 1 << 20;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 key_table! {

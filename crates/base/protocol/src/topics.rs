@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_config::{TopicConfig, TopicConfigError};
+use flotilla_config::{KafkaSetting, TopicConfig, TopicConfigError};
 use flotilla_types::{ErrorCode, NameError};
 
 use crate::ApiError;
@@ -12,6 +12,18 @@ pub fn parse_config(entries: &BTreeMap<String, String>) -> Result<TopicConfig, T
     let mut config = TopicConfig::default();
     for (key, value) in entries {
         config.set(key, value)?;
+    }
+    config.verify()
+}
+
+/// Like [`parse_config`], for requests that can also have Kafka's settings. These are checked, and left out of the result.
+pub fn parse_settings(entries: &BTreeMap<String, String>) -> Result<TopicConfig, TopicConfigError> {
+    let mut config = TopicConfig::default();
+    for (key, value) in entries {
+        match KafkaSetting::stored_as(key) {
+            Some(setting) => drop(setting.parse(value)?),
+            None => config.set(key, value)?,
+        }
     }
     config.verify()
 }

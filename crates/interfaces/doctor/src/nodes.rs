@@ -18,7 +18,7 @@ const DISK_FREE_PERCENT_MIN: u64 = 15;
 const CERTIFICATE_WARNING: Duration = Duration::from_secs(14 * 86_400);
 const CERTIFICATE_CRITICAL: Duration = Duration::from_secs(86_400);
 /// Clients would be treated differently by each node if these differed.
-const SHARED_SETTINGS: [&str; 8] = [
+const SHARED_SETTINGS: [&str; 9] = [
     "audit.",
     "console.",
     "auth.",
@@ -26,6 +26,7 @@ const SHARED_SETTINGS: [&str; 8] = [
     "broker.group_expiry_ms",
     "http.allowed_origins",
     "kafka.create_topics",
+    "kafka.default_partitions",
     "text.create_topics",
 ];
 

@@ -11,6 +11,8 @@ pub struct KafkaConfig {
     pub listener: KafkaListener,
     /// Whether a topic is created when a client asks for it or writes to it.
     pub creates_topics: bool,
+    /// The number of partitions of a new topic, unless the client chooses one.
+    pub default_partitions: u32,
     pub connections_max: usize,
     /// Time after which a connection without a request is closed.
     pub idle_limit: Duration,
@@ -36,6 +38,7 @@ impl KafkaConfig {
             node,
             listener: KafkaListener::Main,
             creates_topics: true,
+            default_partitions: 1,
             connections_max: 10_000,
             idle_limit: Duration::from_secs(10 * 60),
             unfinished_timeout: Duration::from_secs(30),

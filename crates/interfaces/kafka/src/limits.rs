@@ -4,8 +4,8 @@
 pub(crate) const KAFKA_REQUEST_BYTES_MAX: usize = 32 << 20;
 /// Maximum number of items in all lists of a request of a Kafka client. An item of one byte can take a hundred bytes of memory.
 pub(crate) const KAFKA_REQUEST_ITEMS_MAX: usize = 250_000;
-/// Maximum number of changes of the same topic in one request of a Kafka client.
-pub(crate) const KAFKA_TOPIC_CHANGES_MAX: usize = 8;
+/// Maximum number of topics or groups whose authorized operations are in one response to a Kafka client.
+pub(crate) const KAFKA_AUTHORIZED_RESOURCES_MAX: usize = 1_000;
 /// Maximum number of filters in one request of a Kafka client that deletes ACLs.
 pub(crate) const KAFKA_ACL_FILTERS_MAX: usize = 1_000;
 /// Maximum size of the error messages in one response to a Kafka client, in bytes. Further errors have only their code.

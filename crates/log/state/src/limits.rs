@@ -56,6 +56,9 @@ pub const COORDINATOR_INSTANCES_MAX: usize = 2_000;
 /// Maximum number of jobs per coordinator.
 pub const COORDINATOR_JOBS_MAX: usize = 10_000;
 
+/// Maximum size of the settings of one topic that only Kafka has, in bytes.
+pub const TOPIC_KAFKA_SETTINGS_BYTES_MAX: usize = 16 << 10;
+
 /// Maximum number of versions of one topic's schema.
 pub const SCHEMA_VERSIONS_MAX: usize = 100;
 /// Maximum total size of all schema versions in a cluster, in bytes.

@@ -1,12 +1,11 @@
 //! The calls that change replication factors and choose replicas.
 
 use flotilla_protocol::limits::TOPICS_PER_REQUEST_MAX;
-use flotilla_protocol::topics::parse_config;
+use flotilla_protocol::topics::parse_settings;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{
-    Assignment, ChosenReplicas, MetadataCommand, MetadataOutcome, MetadataState, ReplicaCommand,
-    ReplicaGoal,
+    Assignment, ChosenReplicas, MetadataCommand, ReplicaCommand, ReplicaGoal,
 };
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use flotilla_types::{NodeId, PartitionIndex, TopicName};
@@ -169,7 +168,7 @@ impl Call for v1::CreateAssignedTopicRequest {
 impl LocalCall for v1::CreateAssignedTopicRequest {
     async fn handle(self, service: &ReplicaService, _: Origin) -> Result<Self::Response, ApiError> {
         let (node, name) = (&service.node, TopicName::parse(&self.name)?);
-        parse_config(&self.config)?;
+        parse_settings(&self.config)?;
         node.require_level(ReplicaCommand::LEVEL, "chosen replicas")
             .await?;
         node.catch_up().await?;
@@ -183,16 +182,78 @@ impl LocalCall for v1::CreateAssignedTopicRequest {
             config: self.config.into_iter().collect(),
         });
         let topic = if self.dry_run {
-            let outcome = MetadataState::clone(&state).apply(&command).outcome;
-            if let MetadataOutcome::Rejected(rejection) = outcome {
-                return Err(errors::from_metadata_rejection(&rejection));
-            }
+            service.topics.rehearse(&command)?;
             None
         } else {
             Some(service.topics.create_by(&command, &name).await?)
         };
         let warnings = warnings.iter().map(ToString::to_string).collect();
         Ok(v1::CreateAssignedTopicResponse { topic, warnings })
+    }
+}
+
+impl Call for v1::AddAssignedPartitionsRequest {
+    type Service = ReplicaService;
+    type Response = v1::AddAssignedPartitionsResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::NeedsAll(vec![
+            (AccessAction::Alter, Resource::Topic(&self.name)),
+            (AccessAction::Alter, Resource::Cluster),
+        ])
+    }
+
+    fn audit(&self) -> Audit {
+        let replicas = self.replicas.iter().take(TOPIC_PARTITIONS_MAX as usize);
+        let change = Change::new("AddAssignedPartitions", Resource::Topic(&self.name))
+            .with("partitions", self.partitions)
+            .with_list("replicas", replicas.map(describe));
+        (!self.dry_run).then_some(change).into()
+    }
+
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        refuse_many(
+            "partitions",
+            self.replicas.len(),
+            TOPIC_PARTITIONS_MAX as usize,
+        )
+    }
+}
+
+impl LocalCall for v1::AddAssignedPartitionsRequest {
+    async fn handle(self, service: &ReplicaService, _: Origin) -> Result<Self::Response, ApiError> {
+        let (node, name) = (&service.node, TopicName::parse(&self.name)?);
+        node.require_level(ReplicaCommand::LEVEL, "chosen replicas")
+            .await?;
+        node.catch_up().await?;
+        let replicas: Vec<_> = self.replicas.iter().map(read_nodes).collect();
+        let state = node.state();
+        let checked = state.check_new_replicas(&replicas);
+        checked.map_err(|error| errors::from_plan(&error))?;
+        let topic = state.topic_named(&name);
+        let topic = topic.ok_or_else(|| errors::unknown_topic(&name))?;
+        let added = self.partitions.saturating_sub(topic.partition_count());
+        let factor = topic.replication_factor;
+        if replicas.len() != added as usize
+            || replicas.iter().any(|nodes| nodes.len() != factor as usize)
+        {
+            return Err(errors::invalid(format!(
+                "the chosen replicas do not fit topic {name}: name {factor} nodes for each of {added} new partitions"
+            )));
+        }
+        let command = MetadataCommand::Replicas(ReplicaCommand::AddPartitions {
+            name: name.clone(),
+            total: self.partitions,
+            replicas,
+        });
+        let topic = if self.dry_run {
+            service.topics.rehearse(&command)?;
+            None
+        } else {
+            Some(service.topics.create_by(&command, &name).await?)
+        };
+        Ok(v1::AddAssignedPartitionsResponse { topic })
     }
 }
 

@@ -7,5 +7,6 @@ mod delete_records;
 mod find_record;
 mod first_leaders;
 mod service;
+mod validate;
 
 pub(crate) use service::{TopicService, refuse_compacted_internal};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_config::CleanupPolicy;
-use flotilla_protocol::topics::{parse_config, write_config};
+use flotilla_protocol::topics::{parse_settings, write_config};
 use flotilla_protocol::v1::topic_description::Result as Description;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{MetadataCommand, Topic};
+use flotilla_state::metadata::{MetadataCommand, MetadataOutcome, MetadataState, Topic};
 use flotilla_types::{ErrorCode, RaftGroupId, TopicName};
 use tokio::time::{Instant, timeout};
 
@@ -18,10 +18,11 @@ use crate::api::metadata::{Leaders, find_leaders, find_topics, partition_message
 use crate::api::subscriptions::{has_dead_letters, refuse_compaction, refuse_deletion};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
-use crate::core::majority;
 use crate::core::metadata::{Accepted, level_for_factors, with_chosen_factor};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::quotas::partitions;
+use crate::core::{errors, majority};
 
 /// Timeout for a decision of the metadata group.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -38,9 +39,15 @@ impl TopicService {
         Self { node }
     }
 
-    async fn create(&self, mut request: v1::CreateTopicRequest) -> Result<v1::Topic, ApiError> {
+    pub(super) async fn creation(
+        &self,
+        mut request: v1::CreateTopicRequest,
+    ) -> Result<(MetadataCommand, TopicName), ApiError> {
         let name = TopicName::parse(&request.name)?;
-        parse_config(&request.config)?;
+        parse_settings(&request.config)?;
+        self.node
+            .leave_out_kafka_settings(name.as_str(), &mut request.config, &mut Vec::new())
+            .await;
         let topic = (name.as_str(), &mut request.config);
         self.node.leave_out_later_settings([topic]).await;
         let command = MetadataCommand::CreateTopic {
@@ -58,10 +65,10 @@ impl TopicService {
             }
             None => command,
         };
-        self.create_by(&command, &name).await
+        Ok((command, name))
     }
 
-    /// Proposes a command that creates the topic, and waits for its leaders.
+    /// Proposes a command that creates the topic or adds partitions to it, and waits for its leaders.
     pub(crate) async fn create_by(
         &self,
         command: &MetadataCommand,
@@ -71,10 +78,27 @@ impl TopicService {
         self.with_leaders(name).await
     }
 
-    async fn alter(&self, request: v1::AlterTopicRequest) -> Result<v1::Topic, ApiError> {
+    /// Fails as the metadata group would if it applied the command now.
+    pub(crate) fn rehearse(&self, command: &MetadataCommand) -> Result<(), ApiError> {
+        let marked = partitions::marked(&self.node, command);
+        let mut state = MetadataState::clone(&self.node.state());
+        match state.apply(marked.as_ref().unwrap_or(command)).outcome {
+            MetadataOutcome::Rejected(rejection) => {
+                Err(errors::from_metadata_rejection(&rejection))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) async fn alteration(
+        &self,
+        mut request: v1::AlterTopicRequest,
+    ) -> Result<(MetadataCommand, TopicName), ApiError> {
         let name = TopicName::parse(&request.name)?;
-        let policy = parse_config(&request.set)?.cleanup_policy;
-        let (set, unset) = read_changes(request.set, request.reset)?;
+        let policy = check_changes(&request.set, &request.reset)?;
+        self.node
+            .leave_out_kafka_settings(name.as_str(), &mut request.set, &mut request.reset)
+            .await;
         let state = self.node.state();
         if has_dead_letters(&state, &name) {
             refuse_compaction(&name, policy)?;
@@ -84,11 +108,10 @@ impl TopicService {
         }
         let command = MetadataCommand::AlterTopic {
             name: name.clone(),
-            set,
-            unset,
+            set: request.set.into_iter().collect(),
+            unset: request.reset,
         };
-        self.change(&command).await?;
-        self.describe(&name).await
+        Ok((command, name))
     }
 
     async fn add_partitions(
@@ -154,13 +177,18 @@ impl TopicService {
     }
 
     fn message(&self, topic: &Topic, leaders: &Leaders) -> v1::Topic {
+        let mut config = write_config(&topic.config);
+        config.extend(topic.kafka_settings.clone());
+        let explicit_keys = topic.explicit_keys().map(str::to_owned);
         v1::Topic {
             id: topic.id.get(),
             name: topic.name.as_str().to_owned(),
             replication_factor: topic.replication_factor,
-            config: write_config(&topic.config),
+            config,
             partitions: partition_messages(&self.node, topic, leaders),
-            explicit_keys: topic.explicit_keys().map(str::to_owned).collect(),
+            explicit_keys: explicit_keys
+                .chain(topic.kafka_settings.keys().cloned())
+                .collect(),
         }
     }
 }
@@ -192,7 +220,8 @@ impl Call for v1::CreateTopicRequest {
 
 impl LocalCall for v1::CreateTopicRequest {
     async fn handle(self, service: &TopicService, _: Origin) -> Result<Self::Response, ApiError> {
-        let topic = Some(service.create(self).await?);
+        let (command, name) = service.creation(self).await?;
+        let topic = Some(service.create_by(&command, &name).await?);
         Ok(v1::CreateTopicResponse { topic })
     }
 }
@@ -307,7 +336,9 @@ impl Call for v1::AlterTopicRequest {
 
 impl LocalCall for v1::AlterTopicRequest {
     async fn handle(self, service: &TopicService, _: Origin) -> Result<Self::Response, ApiError> {
-        let topic = Some(service.alter(self).await?);
+        let (command, name) = service.alteration(self).await?;
+        service.change(&command).await?;
+        let topic = Some(service.describe(&name).await?);
         Ok(v1::AlterTopicResponse { topic })
     }
 }
@@ -371,10 +402,12 @@ pub(crate) fn refuse_compacted_internal(
     Ok(())
 }
 
-type Changes = (Vec<(String, String)>, Vec<String>);
-
-fn read_changes(set: BTreeMap<String, String>, reset: Vec<String>) -> Result<Changes, ApiError> {
-    parse_config(&set)?;
+/// Returns the cleanup policy that is set, or the default.
+fn check_changes(
+    set: &BTreeMap<String, String>,
+    reset: &[String],
+) -> Result<CleanupPolicy, ApiError> {
+    let policy = parse_settings(set)?.cleanup_policy;
     let contradiction = reset.iter().find(|key| set.contains_key(*key));
     if let Some(key) = contradiction {
         let message = format!("{key} is both in `set` and in `reset`: remove one of them");
@@ -384,7 +417,7 @@ fn read_changes(set: BTreeMap<String, String>, reset: Vec<String>) -> Result<Cha
         let message = "the request changes nothing: specify a key to set or to reset";
         return Err(ApiError::new(ErrorCode::InvalidArgument, message));
     }
-    Ok((set.into_iter().collect(), reset))
+    Ok(policy)
 }
 
 #[cfg(test)]
@@ -398,7 +431,9 @@ mod tests {
     #[test]
     fn changes_are_checked_before_they_are_proposed() {
         let reset = |key: &str| vec![key.to_owned()];
-        let code = |set, reset| read_changes(set, reset).err().map(|error| error.code);
+        let code = |set: BTreeMap<String, String>, reset: Vec<String>| {
+            check_changes(&set, &reset).err().map(|error| error.code)
+        };
         assert_eq!(code(set("retention_ms", "60000"), Vec::new()), None);
         assert_eq!(code(BTreeMap::new(), reset("retention_ms")), None);
         let both = code(set("retention_ms", "60000"), reset("retention_ms"));

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_config::{SubscriptionSettings, TopicConfig, TopicProfile};
+use flotilla_config::{KafkaSetting, SubscriptionSettings, TopicConfig, TopicProfile};
 use flotilla_protocol::ApiError;
 use flotilla_state::access::ResourceKind;
-use flotilla_state::metadata::{FormatLevel, MetadataCommand, WorkCommand, WorkKind};
+use flotilla_state::metadata::{FormatLevel, MetadataCommand, Topic, WorkCommand, WorkKind};
 use flotilla_types::ErrorCode;
 use tokio::time::timeout;
 
@@ -85,6 +85,32 @@ impl Node {
                      set it after the upgrade"
                 );
             }
+        }
+    }
+
+    /// Leaves Kafka's settings out of a change while some nodes cannot store them. The previous release accepts and ignores
+    /// them, and applications that set them must still start during an upgrade.
+    pub(crate) async fn leave_out_kafka_settings(
+        &self,
+        topic: &str,
+        set: &mut BTreeMap<String, String>,
+        reset: &mut Vec<String>,
+    ) {
+        let is_kafkas = |key: &String| key.starts_with(KafkaSetting::PREFIX);
+        let keys: Vec<_> = set.keys().filter(|key| is_kafkas(key)).cloned().collect();
+        if !keys.is_empty() {
+            self.await_format_level(Topic::KAFKA_SETTINGS_LEVEL).await;
+        }
+        if self.state().format_level() >= Topic::KAFKA_SETTINGS_LEVEL {
+            return;
+        }
+        reset.retain(|key| !is_kafkas(key));
+        for key in keys {
+            set.remove(&key);
+            tracing::warn!(
+                topic,
+                "{key} is not stored, because not all nodes know this setting yet: set it after the upgrade"
+            );
         }
     }
 

@@ -57,7 +57,9 @@ fn adds_partitions(command: &MetadataCommand) -> bool {
     match command {
         MetadataCommand::CreateTopic { is_internal, .. } => !is_internal,
         MetadataCommand::AddPartitions { .. }
-        | MetadataCommand::Replicas(ReplicaCommand::CreateTopic { .. }) => true,
+        | MetadataCommand::Replicas(
+            ReplicaCommand::CreateTopic { .. } | ReplicaCommand::AddPartitions { .. },
+        ) => true,
         MetadataCommand::Together { commands, .. } => commands.iter().any(adds_partitions),
         MetadataCommand::Part(part) => part.is_last,
         _ => false,

@@ -58,6 +58,8 @@ impl KafkaError {
     pub(crate) const FETCH_SESSION_TOPIC_ID_ERROR: Self = Self(106);
     pub(crate) const UNRELEASED_INSTANCE_ID: Self = Self(111);
     pub(crate) const UNSUPPORTED_ASSIGNOR: Self = Self(112);
+    pub(crate) const MISMATCHED_ENDPOINT_TYPE: Self = Self(114);
+    pub(crate) const UNSUPPORTED_ENDPOINT_TYPE: Self = Self(115);
     pub(crate) const INVALID_REGULAR_EXPRESSION: Self = Self(128);
 
     pub(crate) fn of(error: &ClientError) -> Self {

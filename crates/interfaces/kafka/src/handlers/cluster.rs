@@ -6,6 +6,8 @@ use flotilla_client::admin::KafkaNode;
 use flotilla_client::{ApiError, Client, ClientError, ErrorCode, NodeId};
 use tokio::time::{Instant, sleep};
 
+use super::authorized::Authorized;
+use super::response_error::{ResponseError, write_error};
 use super::{Call, Handled};
 use crate::KafkaListener;
 use crate::codec::errors::KafkaError;
@@ -14,8 +16,9 @@ use crate::codec::writer::Writer;
 
 /// No node, for example as the leader of a partition.
 pub(super) const NO_NODE: i32 = -1;
-/// The client did not ask for the operations that it may do.
-pub(super) const NOT_ASKED: i32 = i32::MIN;
+/// The types of endpoints.
+const BROKERS: i8 = 1;
+const CONTROLLERS: i8 = 2;
 
 /// The nodes of a new cluster register their addresses a moment after they are ready.
 const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(3);
@@ -107,15 +110,29 @@ pub(super) async fn describe(
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
-    let _include_operations = request.bool()?;
-    let found = Brokers::read(call, client).await;
-    let error = found.as_ref().err().map(KafkaError::of);
-    let message = found.as_ref().err().map(ToString::to_string);
+    let is_asked = request.bool()?;
+    let endpoints = if call.version >= 1 {
+        request.i8()?
+    } else {
+        BROKERS
+    };
+    let only_brokers = |code| {
+        Err(ResponseError::new(
+            code,
+            "this is the address of a broker: use bootstrap.servers",
+        ))
+    };
+    let found = match endpoints {
+        BROKERS => Brokers::read(call, client)
+            .await
+            .map_err(ResponseError::from),
+        CONTROLLERS => only_brokers(KafkaError::MISMATCHED_ENDPOINT_TYPE),
+        _ => only_brokers(KafkaError::UNSUPPORTED_ENDPOINT_TYPE),
+    };
+    let operations = Authorized::new(client, is_asked).on_cluster().await;
     response.throttle_time();
-    response.i16(error.unwrap_or(KafkaError::NONE).0);
-    response.nullable_string(message.as_deref());
+    write_error(response, found.as_ref().err());
     if call.version >= 1 {
-        const BROKERS: i8 = 1;
         response.i8(BROKERS);
     }
     let (cluster_id, brokers) = match &found {
@@ -133,7 +150,7 @@ pub(super) async fn describe(
         }
         response.end();
     });
-    response.i32(NOT_ASKED);
+    response.i32(operations);
     response.end();
     Ok(())
 }

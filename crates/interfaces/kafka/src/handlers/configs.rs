@@ -1,8 +1,9 @@
-//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: the settings of topics. Those of nodes are in their own files.
+//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The settings of a node can only be read: they are in its files.
 
-use flotilla_client::Client;
-use flotilla_config::TopicConfig;
+use flotilla_client::admin::KafkaNode;
+use flotilla_client::{Client, TopicName};
 use futures::FutureExt;
+use tokio::sync::OnceCell;
 
 use super::each_topic::{NO_TIMEOUT, change_all};
 use super::repeats::merged;
@@ -11,17 +12,35 @@ use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
-use crate::mapping::topic_settings::{self, Changes, Setting};
+use crate::mapping::broker_settings::{self, NodeFacts};
+use crate::mapping::setting::Setting;
+use crate::mapping::topic_settings::{self, Changes, Operation};
 
+/// The kinds of resources.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-/// Where a value comes from.
-const TOPIC_CONFIG: i8 = 1;
-const DEFAULT_CONFIG: i8 = 5;
-const UNKNOWN_TYPE: i8 = 0;
 /// What to do with a setting.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
+const APPEND: i8 = 2;
+const SUBTRACT: i8 = 3;
+
+/// The default replication factor of a cluster with enough nodes.
+const USUAL_REPLICATION_FACTOR: usize = 3;
+const WITHOUT_EFFECT: &str = "Has no effect in Flotilla.";
+
+/// A kind and a name.
+type Resource = (i8, String);
+pub(super) type Operations = Vec<(String, Operation)>;
+/// All nodes with their zones, which a request reads once.
+type Nodes = OnceCell<Vec<(KafkaNode, Option<String>)>>;
+
+/// What happens to the settings that a request does not name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Others {
+    Stay,
+    AreReset,
+}
 
 pub(super) async fn describe(
     call: &Call,
@@ -33,10 +52,15 @@ pub(super) async fn describe(
         let resource = (request.i8()?, request.string()?);
         Ok((resource, vec![request.array(Reader::string)?]))
     })?;
-    let creates_topics = call.session.config.creates_topics;
-    let mut described = Vec::with_capacity(resources.len());
+    let with_synonyms = request.bool()?;
+    let with_documentation = call.version >= 3 && request.bool()?;
+    let (mut described, nodes) = (Vec::with_capacity(resources.len()), Nodes::new());
     for ((kind, name), key_lists) in merged(resources) {
-        let mut settings = describe_one(client, kind, &name, creates_topics).await;
+        let mut settings = match kind {
+            TOPIC => describe_topic(client, &name).await,
+            BROKER => describe_broker(call, client, &name, &nodes).await,
+            _ => Err(unknown_kind()),
+        };
         // An empty list means all settings.
         if let (Ok(settings), false) = (&mut settings, key_lists.iter().any(Vec::is_empty)) {
             settings.retain(|setting| key_lists.iter().flatten().any(|key| key == setting.name));
@@ -49,11 +73,23 @@ pub(super) async fn describe(
         response.i8(kind);
         response.string(&name);
         response.array(settings.unwrap_or_default(), |response, setting| {
-            write_setting(response, &setting);
-            response.empty_array(); // synonyms
+            let is_read_only = kind == BROKER;
+            write_setting(response, &setting, is_read_only);
+            let synonyms = with_synonyms.then(|| setting.synonyms());
+            response.array(
+                synonyms.unwrap_or_default(),
+                |response, (name, value, source)| {
+                    response.string(name);
+                    response.string(value);
+                    response.i8(source as i8);
+                    response.end();
+                },
+            );
             if call.version >= 3 {
-                response.i8(UNKNOWN_TYPE);
-                response.nullable_string(None);
+                response.i8(setting.value_type as i8);
+                response.nullable_string(
+                    (with_documentation && !setting.has_effect).then_some(WITHOUT_EFFECT),
+                );
             }
             response.end();
         });
@@ -64,75 +100,53 @@ pub(super) async fn describe(
 }
 
 /// Name, value and source, as in the responses of several requests.
-pub(super) fn write_setting(response: &mut Writer, setting: &Setting) {
+pub(super) fn write_setting(response: &mut Writer, setting: &Setting, is_read_only: bool) {
     response.string(setting.name);
-    response.nullable_string(Some(&setting.value));
-    let is_read_only = false;
+    response.string(&setting.value);
     response.bool(is_read_only);
-    response.i8(if setting.is_default {
-        DEFAULT_CONFIG
-    } else {
-        TOPIC_CONFIG
-    });
+    response.i8(setting.source as i8);
     let is_sensitive = false;
     response.bool(is_sensitive);
 }
 
-async fn describe_one(
+async fn describe_topic(client: &Client, name: &str) -> Result<Vec<Setting>, ResponseError> {
+    let name = parse_name(name)?;
+    let (topic, keys) = client.admin().describe_topic_with_keys(&name).await?;
+    Ok(topic_settings::describe(&topic, &keys))
+}
+
+async fn describe_broker(
+    call: &Call,
     client: &Client,
-    kind: i8,
     name: &str,
-    creates_topics: bool,
+    nodes: &Nodes,
 ) -> Result<Vec<Setting>, ResponseError> {
-    match kind {
-        TOPIC => {
-            let name = parse_name(name)?;
-            let settings = client.admin().topic_settings(&name).await?;
-            Ok(topic_settings::describe(&settings))
-        }
-        BROKER => Ok(broker_settings(creates_topics)),
-        _ => Err(unknown_kind()),
+    // The defaults that clients have set for all brokers.
+    if name.is_empty() {
+        return Ok(Vec::new());
     }
-}
-
-/// The settings that tools read. The other settings of a node have no counterpart in Kafka.
-fn broker_settings(creates_topics: bool) -> Vec<Setting> {
-    let setting = |name, value: &str| Setting {
-        name,
-        value: value.to_owned(),
-        is_default: true,
+    let admin = client.admin();
+    let read = || {
+        admin
+            .list_kafka_nodes_with_zones()
+            .map(|listed| listed.map(|(_, nodes)| nodes))
     };
-    vec![
-        setting(
-            "auto.create.topics.enable",
-            if creates_topics { "true" } else { "false" },
-        ),
-        setting("num.partitions", "1"),
-    ]
-}
-
-fn unknown_kind() -> ResponseError {
-    let message = "only topics have settings that can be read and changed here";
-    ResponseError::new(KafkaError::INVALID_REQUEST, message)
+    let nodes = nodes.get_or_try_init(read).await?;
+    let found = nodes
+        .iter()
+        .find(|(node, _)| node.id.get().to_string() == name);
+    let (node, zone) = found.ok_or_else(|| invalid_request("there is no broker with this id"))?;
+    let facts = NodeFacts {
+        id: node.id.get(),
+        zone: zone.as_deref(),
+        default_replication_factor: nodes.len().min(USUAL_REPLICATION_FACTOR) as u32,
+    };
+    Ok(broker_settings::describe(&call.session.config, &facts))
 }
 
 /// Changes the named settings.
 pub(super) async fn alter(client: &Client, request: &mut Reader, response: &mut Writer) -> Handled {
-    change(client, request, response, |request| {
-        let settings = request.structures(|request| {
-            Ok((request.string()?, request.i8()?, request.nullable_string()?))
-        })?;
-        let mut changes = Changes::default();
-        let added = settings
-            .iter()
-            .try_for_each(|(name, operation, value)| match *operation {
-                SET => changes.add(name, value.as_deref()),
-                DELETE => changes.add(name, None),
-                _ => Err(format!("{name} can only be set or deleted")),
-            });
-        Ok(added.map(|()| changes).map_err(invalid))
-    })
-    .await
+    change(client, request, response, Others::Stay).await
 }
 
 /// Sets the named settings, and resets all others.
@@ -141,85 +155,165 @@ pub(super) async fn replace(
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
-    change(client, request, response, |request| {
-        let mut changes = read_settings(request)?;
-        changes.iter_mut().for_each(Changes::reset_others);
-        Ok(changes)
-    })
-    .await
+    change(client, request, response, Others::AreReset).await
 }
 
 /// Reads a list of names and values.
-pub(super) fn read_settings(request: &mut Reader) -> Read<Result<Changes, ResponseError>> {
-    let settings =
-        request.structures(|request| Ok((request.string()?, request.nullable_string()?)))?;
-    let mut changes = Changes::default();
-    let added = settings
-        .iter()
-        .try_for_each(|(name, value)| changes.add(name, value.as_deref()));
-    Ok(added.map(|()| changes).map_err(invalid))
+pub(super) fn read_settings(request: &mut Reader) -> Read<Operations> {
+    request.structures(|request| {
+        Ok((
+            request.string()?,
+            Operation::set_or_reset(request.nullable_string()?),
+        ))
+    })
 }
 
-/// Checks the values without a topic.
-pub(super) fn validate(changes: &Changes) -> Result<(), ResponseError> {
-    let mut config = TopicConfig::default();
-    let mut set = changes.set.iter();
-    let checked = set.try_for_each(|(key, value)| config.set(key, value));
-    checked.map_err(|error| invalid(error.to_string()))
-}
-
-fn invalid(message: String) -> ResponseError {
-    ResponseError::new(KafkaError::INVALID_CONFIG, message)
+/// `None` if one of them is invalid.
+fn read_operations(request: &mut Reader) -> Read<Option<Operations>> {
+    let operations = request.structures(|request| {
+        let name = request.string()?;
+        Ok(match (request.i8()?, request.nullable_string()?) {
+            (SET, value) => Some((name, Operation::set_or_reset(value))),
+            (DELETE, _) => Some((name, Operation::Reset)),
+            (APPEND, Some(items)) => Some((name, Operation::Append(items))),
+            (SUBTRACT, Some(items)) => Some((name, Operation::Subtract(items))),
+            _ => None,
+        })
+    })?;
+    Ok(operations.into_iter().collect())
 }
 
 async fn change(
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
-    read_changes: fn(&mut Reader) -> Read<Result<Changes, ResponseError>>,
+    others: Others,
 ) -> Handled {
-    let resources = request
-        .structures(|request| Ok((request.i8()?, request.string()?, read_changes(request)?)))?;
+    let resources: Vec<(Resource, Option<Operations>)> = request.structures(|request| {
+        let resource = (request.i8()?, request.string()?);
+        Ok(match others {
+            Others::Stay => (resource, read_operations(request)?),
+            Others::AreReset => (resource, Some(read_settings(request)?)),
+        })
+    })?;
     let only_validates = request.bool()?;
-    let outcomes = change_all(
+    let altered = change_all(
         &resources,
-        |(_, name, _)| name,
-        |(kind, name, changes)| match (*kind, changes) {
-            (TOPIC, Ok(changes)) => change_topic(client, name, changes, only_validates).boxed(),
-            (TOPIC, Err(error)) => std::future::ready(Err(error.clone())).boxed(),
-            _ => std::future::ready(Err(unknown_kind())).boxed(),
+        |(resource, _)| resource,
+        |(resource, operations)| {
+            change_one(
+                client,
+                resource,
+                operations.as_deref(),
+                others,
+                only_validates,
+            )
+            .boxed()
         },
         NO_TIMEOUT,
     )
     .await;
-    let altered = resources.into_iter().zip(outcomes);
     response.throttle_time();
-    response.array(altered, |response, ((kind, name, _), outcome)| {
+    response.array(altered, |response, (((kind, name), _), outcome)| {
         write_error(response, outcome.as_ref().err());
-        response.i8(kind);
-        response.string(&name);
+        response.i8(*kind);
+        response.string(name);
         response.end();
     });
     response.end();
     Ok(())
 }
 
-async fn change_topic(
+async fn change_one(
     client: &Client,
-    name: &str,
-    changes: &Changes,
+    resource: &Resource,
+    operations: Option<&[(String, Operation)]>,
+    others: Others,
     only_validates: bool,
 ) -> Result<(), ResponseError> {
-    let name = parse_name(name)?;
-    validate(changes)?;
-    changes.log_without_effect(name.as_str());
+    let operations =
+        operations.ok_or_else(|| invalid_request("an operation is unknown, or has no value"))?;
+    match resource {
+        (TOPIC, name) => {
+            change_topic(
+                client,
+                &parse_name(name)?,
+                operations,
+                others,
+                only_validates,
+            )
+            .await
+        }
+        (BROKER, _) => change_broker(client, operations).await,
+        _ => Err(unknown_kind()),
+    }
+}
+
+async fn change_topic(
+    client: &Client,
+    name: &TopicName,
+    operations: &[(String, Operation)],
+    others: Others,
+    only_validates: bool,
+) -> Result<(), ResponseError> {
     let admin = client.admin();
-    if only_validates || changes.set.is_empty() && changes.reset.is_empty() {
-        admin.describe_topic(&name).await?;
+    let mut current = Vec::new();
+    if operations
+        .iter()
+        .any(|(_, operation)| operation.needs_current_value())
+    {
+        current = describe_topic(client, name.as_str()).await?;
+    }
+    let mut changes = match Changes::of(operations, &current) {
+        Ok(changes) => changes,
+        Err(message) => {
+            // As in Kafka, an unknown topic is reported first.
+            admin.describe_topic(name).await?;
+            return Err(ResponseError::new(KafkaError::INVALID_CONFIG, message));
+        }
+    };
+    if others == Others::AreReset {
+        changes.reset_others();
+    }
+    let (set, reset) = (changes.set.clone(), changes.reset.clone());
+    if set.is_empty() && reset.is_empty() {
+        admin.describe_topic(name).await?;
+    } else if only_validates {
+        admin.validate_alter_topic(name, set, reset).await?;
     } else {
-        admin
-            .alter_topic(&name, changes.set.clone(), changes.reset.clone())
-            .await?;
+        admin.alter_topic(name, set, reset).await?;
+        changes.log_without_effect(name.as_str());
     }
     Ok(())
+}
+
+/// Clients have set nothing, so resetting succeeds. Tools do that with the throttles after a reassignment.
+async fn change_broker(
+    client: &Client,
+    operations: &[(String, Operation)],
+) -> Result<(), ResponseError> {
+    if !client.admin().may("alter", "cluster").await? {
+        let message = "the caller may not alter the cluster";
+        return Err(ResponseError::new(
+            KafkaError::CLUSTER_AUTHORIZATION_FAILED,
+            message,
+        ));
+    }
+    let refused = operations.iter().find(|(name, operation)| {
+        *operation != Operation::Reset && !broker_settings::can_be_ignored(name)
+    });
+    match refused {
+        Some((name, _)) => Err(invalid_request(&format!(
+            "{name} cannot be changed through Kafka's protocol: a node has its own configuration"
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn unknown_kind() -> ResponseError {
+    invalid_request("only topics and brokers have settings here")
+}
+
+fn invalid_request(message: &str) -> ResponseError {
+    ResponseError::new(KafkaError::INVALID_REQUEST, message)
 }

@@ -7,10 +7,12 @@ use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, NodeId, Partitio
 use futures::FutureExt;
 use tokio::sync::OnceCell;
 
-use super::cluster::{Brokers, NO_NODE, NOT_ASKED, number, write_broker};
+use super::authorized::{Authorized, NOT_ASKED};
+use super::cluster::{Brokers, NO_NODE, number, write_broker};
 use super::each_topic::{NO_TIMEOUT, change_all};
 use super::repeats::distinct;
 use super::response_error::ResponseError;
+use super::topics::is_reserved;
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
@@ -33,6 +35,8 @@ type Lagging = BTreeSet<(PartitionName, NodeId)>;
 struct Found {
     wanted: Wanted,
     topic: Result<TopicDescription, KafkaError>,
+    /// Those that the caller may perform.
+    operations: i32,
 }
 
 pub(super) async fn handle(
@@ -46,7 +50,11 @@ pub(super) async fn handle(
     // In version 0, an empty list means all topics.
     let wanted = wanted.filter(|wanted| version > 0 || !wanted.is_empty());
     let may_create = version < 4 || request.bool()?;
-    let (brokers, topics) = find(call, client, wanted, may_create).await?;
+    let mut on_cluster = Authorized::new(client, (8..=10).contains(&version) && request.bool()?);
+    let on_topics = Authorized::new(client, version >= 8 && request.bool()?);
+    let (brokers, mut topics) = find(call, client, wanted, may_create).await?;
+    add_operations(&mut topics, on_topics).await;
+    let operations = on_cluster.on_cluster().await;
     let lagging = client.admin().list_lagging_replicas().await?;
     if version >= 3 {
         response.throttle_time();
@@ -69,7 +77,7 @@ pub(super) async fn handle(
         write_topic(response, found, &brokers, &lagging, version);
     });
     if (8..=10).contains(&version) {
-        response.i32(NOT_ASKED);
+        response.i32(operations);
     }
     if version >= 13 {
         response.i16(KafkaError::NONE.0);
@@ -78,7 +86,6 @@ pub(super) async fn handle(
     Ok(())
 }
 
-/// The response has whole topics, and at least one, even if that exceeds the limit of the client.
 pub(super) async fn describe_partitions(
     call: &Call,
     client: &Client,
@@ -86,7 +93,7 @@ pub(super) async fn describe_partitions(
     response: &mut Writer,
 ) -> Handled {
     let names = request.structures(Reader::string)?;
-    let partitions_max = request.u32()? as usize;
+    let partitions_max = request.i32()?.max(1) as usize;
     let (first_topic, first_index) = match request.i8()? {
         ..0 => (String::new(), 0),
         _ => (request.string()?, request.u32()? as usize),
@@ -100,31 +107,22 @@ pub(super) async fn describe_partitions(
     let lagging = client.admin().list_lagging_replicas().await?;
     topics.retain(|found| found.wanted.name.as_ref() >= Some(&first_topic));
     topics.sort_by(|one, other| one.wanted.name.cmp(&other.wanted.name));
-    let mut count = 0;
-    let fitting = topics.iter().take_while(|found| {
-        let is_first = count == 0;
-        count += found
-            .topic
-            .as_ref()
-            .map_or(0, |topic| topic.partitions.len());
-        is_first || count <= partitions_max
-    });
-    let (page, rest) = topics.split_at(fitting.count());
+    let next = cut_page(
+        &mut topics,
+        (first_topic.as_str(), first_index),
+        partitions_max,
+    );
+    add_operations(&mut topics, Authorized::new(client, true)).await;
     response.throttle_time();
-    response.array(page, |response, found| {
+    response.array(&topics, |response, found| {
         let topic = found.topic.as_ref();
         response.i16(topic.err().unwrap_or(&KafkaError::NONE).0);
         response.nullable_string(found.wanted.name.as_deref());
         response.uuid(topic.map_or(0, |topic| to_uuid(topic.id)));
         let is_internal = false;
         response.bool(is_internal);
-        let skipped = if found.wanted.name.as_ref() == Some(&first_topic) {
-            first_index
-        } else {
-            0
-        };
         let partitions = topic.map_or(&[][..], |topic| &topic.partitions);
-        response.array(partitions.iter().skip(skipped), |response, partition| {
+        response.array(partitions, |response, partition| {
             let offline = write_partition(
                 response,
                 partition,
@@ -137,16 +135,49 @@ pub(super) async fn describe_partitions(
             response.array(offline, Writer::i32);
             response.end();
         });
-        response.i32(NOT_ASKED);
+        response.i32(found.operations);
         response.end();
     });
-    response.nullable_structure(rest.first(), |response, next| {
-        response.nullable_string(next.wanted.name.as_deref());
-        let first_partition = 0;
-        response.i32(first_partition);
+    response.nullable_structure(next, |response, (name, index)| {
+        response.string(&name);
+        response.i32(index as i32);
     });
     response.end();
     Ok(())
+}
+
+/// Keeps at most so many partitions, from the given one on. Returns the place of the first one that does not fit.
+fn cut_page(
+    topics: &mut Vec<Found>,
+    first: (&str, usize),
+    partitions_max: usize,
+) -> Option<(String, u32)> {
+    let (mut room, mut next) = (partitions_max, None);
+    topics.retain_mut(|found| {
+        let is_open = next.is_none();
+        let Some(topic) = found.topic.as_mut().ok().filter(|_| is_open) else {
+            return is_open;
+        };
+        if topic.name.as_str() == first.0 {
+            topic
+                .partitions
+                .retain(|one| one.index.get() as usize >= first.1);
+        }
+        let beyond = topic.partitions.get(room);
+        next = beyond.map(|partition| (topic.name.to_string(), partition.index.get()));
+        topic.partitions.truncate(room);
+        room -= topic.partitions.len();
+        next.is_none() || !topic.partitions.is_empty()
+    });
+    next
+}
+
+async fn add_operations(topics: &mut [Found], mut authorized: Authorized<'_>) {
+    for found in topics {
+        if let Ok(topic) = &found.topic {
+            found.operations = authorized.on_topic(topic.name.as_str()).await;
+        }
+    }
 }
 
 fn read_wanted(request: &mut Reader, version: i16) -> Read<Wanted> {
@@ -174,7 +205,11 @@ async fn find(
                 name: Some(name.to_string()),
             };
             let topic = Ok(topic.ok()?);
-            Some(Found { wanted, topic })
+            Some(Found {
+                wanted,
+                topic,
+                operations: NOT_ASKED,
+            })
         });
         return Ok((brokers, found.collect()));
     };
@@ -193,8 +228,9 @@ async fn find(
         NO_TIMEOUT,
     )
     .await;
-    let found = wanted.into_iter().zip(topics).map(|(wanted, topic)| Found {
-        wanted,
+    let found = topics.into_iter().map(|(wanted, topic)| Found {
+        wanted: wanted.clone(),
+        operations: NOT_ASKED,
         topic: topic.map_err(|error| error.code),
     });
     Ok((brokers, found.collect()))
@@ -222,8 +258,8 @@ async fn find_one(
                 let existing = existing.get_or_init(|| by_lowercase_name(client));
                 warn_of_other_case(existing.await, &name);
             }
-            let created = if creates {
-                create(client, name).await
+            let created = if creates && !is_reserved(&name) {
+                create(client, name, call.session.config.default_partitions).await
             } else {
                 Err(error)
             };
@@ -249,9 +285,16 @@ fn warn_of_other_case(topics: &HashMap<String, TopicName>, name: &TopicName) {
 }
 
 /// Creates a topic with the defaults of the cluster, unless another client is faster.
-async fn create(client: &Client, name: TopicName) -> Result<TopicDescription, ClientError> {
+async fn create(
+    client: &Client,
+    name: TopicName,
+    partitions: u32,
+) -> Result<TopicDescription, ClientError> {
     let admin = client.admin();
-    match admin.create_topic(NewTopic::new(name.clone())).await {
+    match admin
+        .create_topic(NewTopic::new(name.clone()).partitions(partitions))
+        .await
+    {
         Err(error) if error.code() == ErrorCode::TopicExists => admin.describe_topic(&name).await,
         created => created,
     }
@@ -298,7 +341,7 @@ fn write_topic(
         response.end();
     });
     if version >= 8 {
-        response.i32(NOT_ASKED);
+        response.i32(found.operations);
     }
     response.end();
 }

@@ -3,6 +3,7 @@
 
 mod access;
 mod api_versions;
+mod authorized;
 mod cluster;
 mod configs;
 mod each_topic;
@@ -85,6 +86,9 @@ pub(crate) async fn begin(
     appender: &mut dyn Appender,
     request: Bytes,
 ) -> Result<PendingResponse, FatalRequestError> {
+    if sasl::expects_bare_token(session) {
+        return Ok(sasl::take_bare_token(Arc::clone(session), request).boxed());
+    }
     let mut request = Reader::new(request);
     let (key, version, correlation_id) = (request.i16()?, request.i16()?, request.i32()?);
     // The name of the client is never in the flexible form.

@@ -1,11 +1,13 @@
 //! CreatePartitions: more partitions for existing topics.
 
-use flotilla_client::Client;
+use flotilla_client::{Client, NodeId};
+use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use futures::FutureExt;
 
 use super::Handled;
 use super::each_topic::change_all;
 use super::response_error::{ResponseError, parse_name, write_error};
+use super::topics::read_replicas;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
@@ -18,31 +20,27 @@ pub(super) async fn create(
     let wanted = request.array(|request| {
         let (name, count) = (request.string()?, request.i32()?);
         let assignments = request.nullable_array(|request| {
-            request.array(Reader::i32)?;
-            request.end()
+            let replicas = read_replicas(request)?;
+            request.end()?;
+            Ok(replicas)
         })?;
         request.end()?;
-        Ok((name, count, assignments.is_some()))
+        Ok((name, count, assignments))
     })?;
     let timeout_ms = request.i32()?;
     let only_validates = request.bool()?;
-    let outcomes = change_all(
+    let created = change_all(
         &wanted,
         |(name, ..)| name,
-        |(name, count, has_assignments)| {
-            if *has_assignments {
-                std::future::ready(Err(ResponseError::chosen_replicas())).boxed()
-            } else {
-                create_for(client, name, *count, only_validates).boxed()
-            }
+        |(name, count, replicas)| {
+            create_for(client, name, *count, replicas.as_deref(), only_validates).boxed()
         },
         timeout_ms,
     )
     .await;
-    let created = wanted.into_iter().zip(outcomes);
     response.throttle_time();
     response.array(created, |response, ((name, ..), outcome)| {
-        response.string(&name);
+        response.string(name);
         write_error(response, outcome.as_ref().err());
         response.end();
     });
@@ -54,6 +52,7 @@ async fn create_for(
     client: &Client,
     name: &str,
     count: i32,
+    replicas: Option<&[Vec<NodeId>]>,
     only_validates: bool,
 ) -> Result<(), ResponseError> {
     let invalid = |message: &str| ResponseError::new(KafkaError::INVALID_PARTITIONS, message);
@@ -66,8 +65,23 @@ async fn create_for(
             format!("the topic has {current} partitions already, and their number can only grow");
         return Err(invalid(&message));
     }
-    if !only_validates {
-        admin.add_partitions(&name, count).await?;
+    if count > TOPIC_PARTITIONS_MAX {
+        return Err(invalid(&format!(
+            "a topic has at most {TOPIC_PARTITIONS_MAX} partitions"
+        )));
     }
-    Ok(())
+    let assigned = match (replicas, only_validates) {
+        (None, true) => return Ok(admin.validate_add_partitions(&name, count).await?),
+        (None, false) => return Ok(admin.add_partitions(&name, count).await.map(drop)?),
+        (Some(replicas), true) => {
+            admin
+                .validate_assigned_partitions(&name, count, replicas)
+                .await
+        }
+        (Some(replicas), false) => admin
+            .add_assigned_partitions(&name, count, replicas)
+            .await
+            .map(drop),
+    };
+    assigned.map_err(ResponseError::of_assignment)
 }

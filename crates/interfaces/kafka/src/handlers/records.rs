@@ -1,6 +1,7 @@
 //! DeleteRecords: deletes the records of a partition before an offset.
 
-use flotilla_client::{Client, Offset};
+use flotilla_client::{Client, Offset, TopicName};
+use flotilla_config::CleanupPolicy;
 
 use super::Handled;
 use super::offsets::place;
@@ -29,8 +30,13 @@ pub(super) async fn delete(
     let mut deleted = Vec::with_capacity(topics.len());
     for (name, partitions) in merged_distinct(topics) {
         let mut outcomes = Vec::with_capacity(partitions.len());
+        let is_refused = only_compacts(client, &name).await;
         for (index, before) in partitions {
-            outcomes.push((index, delete_in(client, &name, index, before).await));
+            let outcome = match is_refused {
+                true => Err(KafkaError::POLICY_VIOLATION),
+                false => delete_in(client, &name, index, before).await,
+            };
+            outcomes.push((index, outcome));
         }
         deleted.push((name, outcomes));
     }
@@ -47,6 +53,15 @@ pub(super) async fn delete(
     });
     response.end();
     Ok(())
+}
+
+/// Deleting the oldest records of such a topic would lose keys. If the topic cannot be described, the deletion finds the cause.
+async fn only_compacts(client: &Client, name: &str) -> bool {
+    let Ok(name) = TopicName::parse(name) else {
+        return false;
+    };
+    let settings = client.admin().topic_settings(&name).await;
+    settings.is_ok_and(|settings| CleanupPolicy::of(&settings.values) == CleanupPolicy::Compact)
 }
 
 /// Returns the first offset that is left. -1 deletes all records.

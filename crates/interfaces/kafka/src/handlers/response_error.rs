@@ -1,6 +1,6 @@
 //! The error in a response for one part of a request.
 
-use flotilla_client::{ClientError, TopicName};
+use flotilla_client::{ClientError, ErrorCode, TopicName};
 
 use crate::codec::errors::KafkaError;
 use crate::codec::writer::Writer;
@@ -20,10 +20,17 @@ impl ResponseError {
         }
     }
 
-    /// The client chooses the replicas of a partition.
-    pub(super) fn chosen_replicas() -> Self {
-        let message = "replicas cannot be chosen through Kafka's protocol: use `flotilla topic create --replicas` or `flotilla cluster reassign`";
-        Self::new(KafkaError::INVALID_REPLICA_ASSIGNMENT, message)
+    /// For a request in which the client has chosen the replicas.
+    pub(super) fn of_assignment(error: ClientError) -> Self {
+        let is_about_nodes = error.exceeded_quota().is_none()
+            && matches!(
+                error.code(),
+                ErrorCode::InvalidArgument | ErrorCode::NotEnoughNodes | ErrorCode::UnknownNode
+            );
+        if is_about_nodes {
+            return Self::new(KafkaError::INVALID_REPLICA_ASSIGNMENT, error.to_string());
+        }
+        error.into()
     }
 }
 

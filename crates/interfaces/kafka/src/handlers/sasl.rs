@@ -1,12 +1,17 @@
 //! SaslHandshake and SaslAuthenticate.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
 use flotilla_client::ErrorCode;
 
 use super::response_error::{ResponseError, write_error};
-use super::{Call, Handled};
+use super::{Call, Handled, Outcome};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
+use crate::session::Session;
 use crate::session::sasl::{self, Expected, Mechanism};
 
 pub(super) fn handshake(call: &Call, request: &mut Reader, response: &mut Writer) -> Handled {
@@ -15,10 +20,11 @@ pub(super) fn handshake(call: &Call, request: &mut Reader, response: &mut Writer
         .into_iter()
         .find(|known| known.name() == name);
     let error = match mechanism {
-        // After version 0, the client would send bytes without a header.
-        _ if call.version == 0 => KafkaError::UNSUPPORTED_VERSION,
         Some(mechanism) => {
             call.session.wait_for(Expected::First(mechanism));
+            call.session
+                .expects_bare_token
+                .store(call.version == 0, Ordering::Release);
             KafkaError::NONE
         }
         None => KafkaError::UNSUPPORTED_SASL_MECHANISM,
@@ -26,6 +32,32 @@ pub(super) fn handshake(call: &Call, request: &mut Reader, response: &mut Writer
     response.i16(error.0);
     response.array(Mechanism::ALL.map(Mechanism::name), Writer::string);
     Ok(())
+}
+
+pub(super) fn expects_bare_token(session: &Session) -> bool {
+    session.expects_bare_token.load(Ordering::Acquire)
+}
+
+/// A step of SASL after version 0 of the handshake. The response has no place for an error, so Kafka closes the connection.
+pub(super) async fn take_bare_token(session: Arc<Session>, token: Bytes) -> Outcome {
+    let stepped = sasl::step(&session, &token).await.and_then(|reply| {
+        if !session.expects_proof() {
+            session.expects_bare_token.store(false, Ordering::Release);
+            session.allowance()?;
+        }
+        Ok(reply)
+    });
+    match stepped {
+        Ok(reply) => {
+            let mut response = Writer::default();
+            reply.bytes().for_each(|byte| response.i8(byte as i8));
+            Outcome::Response(response.finish())
+        }
+        Err(error) => {
+            tracing::warn!(client = %session.address, %error, "refused the credentials of a Kafka client");
+            Outcome::Close
+        }
+    }
 }
 
 pub(super) async fn authenticate(

@@ -1,11 +1,11 @@
 //! CreateTopics and DeleteTopics.
 
-use flotilla_client::admin::{TopicDescription, TopicSettings};
-use flotilla_client::{Client, ErrorCode, NewTopic, TopicName};
+use flotilla_client::admin::TopicDescription;
+use flotilla_client::{Client, NewTopic, NodeId, TopicName};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use futures::FutureExt;
 
-use super::configs::{read_settings, validate, write_setting};
+use super::configs::{Operations, read_settings, write_setting};
 use super::each_topic::change_all;
 use super::response_error::{ResponseError, parse_name, write_error};
 use super::{Call, Handled};
@@ -18,12 +18,34 @@ use crate::session::topic_ids::to_uuid;
 /// The default of the cluster.
 const DEFAULT: i32 = -1;
 
+/// Kafka's internal topics. A tool that found an ordinary topic of such a name would conclude that there are no groups or
+/// transactions.
+const RESERVED: [&str; 4] = [
+    "__cluster_metadata",
+    "__consumer_offsets",
+    "__share_group_state",
+    "__transaction_state",
+];
+
 struct Wanted {
     name: String,
     partitions: i32,
     replication_factor: i16,
-    has_assignments: bool,
-    settings: Result<Changes, ResponseError>,
+    /// The index and the replicas of each partition, if the client chooses them.
+    assignments: Vec<(i32, Vec<NodeId>)>,
+    settings: Operations,
+}
+
+/// A new topic, and the keys of its configuration that were set.
+type Created = (TopicDescription, Vec<String>);
+
+pub(super) fn is_reserved(name: &TopicName) -> bool {
+    RESERVED.contains(&name.as_str())
+}
+
+/// A negative id becomes one that no node has.
+pub(super) fn read_replicas(request: &mut Reader) -> Read<Vec<NodeId>> {
+    request.array(|request| Ok(NodeId::new(request.i32()? as u64)))
 }
 
 pub(super) async fn create(
@@ -35,18 +57,18 @@ pub(super) async fn create(
     let wanted = request.structures(read_wanted)?;
     let timeout_ms = request.i32()?;
     let only_validates = request.bool()?;
-    let outcomes = change_all(
+    let created = change_all(
         &wanted,
         |wanted| &wanted.name,
-        |wanted| create_one(client, wanted, only_validates).boxed(),
+        |wanted| create_one(call, client, wanted, only_validates).boxed(),
         timeout_ms,
     )
     .await;
-    let created = wanted.into_iter().zip(outcomes);
     response.throttle_time();
     response.array(created, |response, (wanted, outcome)| {
         response.string(&wanted.name);
-        let topic = outcome.as_ref().ok().and_then(Option::as_ref);
+        let created = outcome.as_ref().ok().and_then(Option::as_ref);
+        let topic = created.map(|(topic, _)| topic);
         if call.version >= 7 {
             response.uuid(topic.map_or(0, |topic| to_uuid(topic.id)));
         }
@@ -54,14 +76,10 @@ pub(super) async fn create(
         if call.version >= 5 {
             response.i32(topic.map_or(DEFAULT, |topic| topic.partitions.len() as i32));
             response.i16(topic.map_or(-1, |topic| topic.replication_factor as i16));
-            let settings = topic.zip(wanted.settings.ok()).map(|(topic, settings)| {
-                topic_settings::describe(&TopicSettings {
-                    values: topic.config.clone(),
-                    explicit_keys: settings.set.into_keys().collect(),
-                })
-            });
+            let settings = created.map(|(topic, keys)| topic_settings::describe(topic, keys));
             response.array(settings.unwrap_or_default(), |response, setting| {
-                write_setting(response, &setting);
+                let is_read_only = false;
+                write_setting(response, &setting, is_read_only);
                 response.end();
             });
         }
@@ -72,19 +90,12 @@ pub(super) async fn create(
 }
 
 fn read_wanted(request: &mut Reader) -> Read<Wanted> {
-    let name = request.string()?;
-    let (partitions, replication_factor) = (request.i32()?, request.i16()?);
-    let assignments = request.structures(|request| {
-        let _partition = request.i32()?;
-        request.array(Reader::i32)
-    })?;
-    let settings = read_settings(request)?;
     Ok(Wanted {
-        name,
-        partitions,
-        replication_factor,
-        has_assignments: !assignments.is_empty(),
-        settings,
+        name: request.string()?,
+        partitions: request.i32()?,
+        replication_factor: request.i16()?,
+        assignments: request.structures(|request| Ok((request.i32()?, read_replicas(request)?)))?,
+        settings: read_settings(request)?,
     })
 }
 
@@ -96,49 +107,87 @@ fn within(number: i32, max: u32) -> Option<u32> {
 
 /// Returns no topic if it was only validated.
 async fn create_one(
+    call: &Call,
     client: &Client,
     wanted: &Wanted,
     only_validates: bool,
-) -> Result<Option<TopicDescription>, ResponseError> {
-    let name = parse_name(&wanted.name)?;
-    if wanted.has_assignments {
-        return Err(ResponseError::chosen_replicas());
+) -> Result<Option<Created>, ResponseError> {
+    let mut topic = NewTopic::new(parse_name(&wanted.name)?);
+    if is_reserved(&topic.name) {
+        let message = "the name belongs to an internal topic of Kafka, which does not exist here";
+        return Err(ResponseError::new(KafkaError::INVALID_REQUEST, message));
     }
-    let mut topic = NewTopic::new(name.clone());
-    if wanted.partitions != DEFAULT {
-        let count = within(wanted.partitions, TOPIC_PARTITIONS_MAX).ok_or_else(|| {
+    let changes = Changes::of(&wanted.settings, &[]);
+    let changes =
+        changes.map_err(|message| ResponseError::new(KafkaError::INVALID_CONFIG, message))?;
+    topic.config.clone_from(&changes.set);
+    let admin = client.admin();
+    let created = if wanted.assignments.is_empty() {
+        let topic = with_counts(topic, wanted, call.session.config.default_partitions)?;
+        if only_validates {
+            admin.validate_create_topic(topic).await?;
+            return Ok(None);
+        }
+        admin.create_topic(topic).await?
+    } else {
+        let replicas = chosen_replicas(wanted)?;
+        if only_validates {
+            let validated = admin.validate_assigned_topic(topic, &replicas).await;
+            return validated
+                .map(|()| None)
+                .map_err(ResponseError::of_assignment);
+        }
+        let created = admin.create_assigned_topic(topic, &replicas).await;
+        created.map_err(ResponseError::of_assignment)?.topic
+    };
+    changes.log_without_effect(&wanted.name);
+    Ok(Some((created, changes.set.into_keys().collect())))
+}
+
+fn with_counts(
+    topic: NewTopic,
+    wanted: &Wanted,
+    default_partitions: u32,
+) -> Result<NewTopic, ResponseError> {
+    let topic = topic.partitions(match wanted.partitions {
+        DEFAULT => default_partitions,
+        count => within(count, TOPIC_PARTITIONS_MAX).ok_or_else(|| {
             let message = format!("a topic has 1 to {TOPIC_PARTITIONS_MAX} partitions");
             ResponseError::new(KafkaError::INVALID_PARTITIONS, message)
-        })?;
-        topic = topic.partitions(count);
-    }
+        })?,
+    });
     let factor = i32::from(wanted.replication_factor);
-    if factor != DEFAULT {
-        let factor = within(factor, REPLICATION_FACTOR_MAX).ok_or_else(|| {
-            let message = format!("a partition has 1 to {REPLICATION_FACTOR_MAX} replicas");
-            ResponseError::new(KafkaError::INVALID_REPLICATION_FACTOR, message)
-        })?;
-        topic = topic.replication_factor(factor);
+    if factor == DEFAULT {
+        return Ok(topic);
     }
-    let settings = wanted.settings.as_ref().map_err(ResponseError::clone)?;
-    validate(settings)?;
-    settings.log_without_effect(name.as_str());
-    topic.config.clone_from(&settings.set);
-    let admin = client.admin();
-    if !only_validates {
-        return Ok(Some(admin.create_topic(topic).await?));
+    let factor = within(factor, REPLICATION_FACTOR_MAX).ok_or_else(|| {
+        let message = format!("a partition has 1 to {REPLICATION_FACTOR_MAX} replicas");
+        ResponseError::new(KafkaError::INVALID_REPLICATION_FACTOR, message)
+    })?;
+    Ok(topic.replication_factor(factor))
+}
+
+/// In the order of the partitions.
+fn chosen_replicas(wanted: &Wanted) -> Result<Vec<Vec<NodeId>>, ResponseError> {
+    if (wanted.partitions, i32::from(wanted.replication_factor)) != (DEFAULT, DEFAULT) {
+        let message =
+            "with chosen replicas, the number of partitions and the replication factor must be -1";
+        return Err(ResponseError::new(KafkaError::INVALID_REQUEST, message));
     }
-    match admin.describe_topic(&name).await {
-        Ok(_) => {
-            let message = format!("topic {name} exists");
-            Err(ResponseError::new(
-                KafkaError::TOPIC_ALREADY_EXISTS,
-                message,
-            ))
-        }
-        Err(error) if error.code() == ErrorCode::UnknownTopic => Ok(None),
-        Err(error) => Err(error.into()),
+    let mut sorted = wanted.assignments.clone();
+    sorted.sort_by_key(|(index, _)| *index);
+    if sorted
+        .iter()
+        .zip(0..)
+        .any(|((index, _), expected)| *index != expected)
+    {
+        let message = "the partitions must be numbered from 0, without gaps or repeats";
+        return Err(ResponseError::new(
+            KafkaError::INVALID_REPLICA_ASSIGNMENT,
+            message,
+        ));
     }
+    Ok(sorted.into_iter().map(|(_, replicas)| replicas).collect())
 }
 
 pub(super) async fn delete(
@@ -153,19 +202,19 @@ pub(super) async fn delete(
         request.array(|request| Ok((Some(request.string()?), 0)))?
     };
     let timeout_ms = request.i32()?;
-    let outcomes = change_all(
+    let deleted = change_all(
         &wanted,
         |topic| topic,
         |(name, id)| delete_one(call, client, name.as_deref(), *id).boxed(),
         timeout_ms,
     )
     .await;
-    let deleted = wanted.into_iter().zip(outcomes);
     response.throttle_time();
     response.array(deleted, |response, ((name, id), outcome)| {
         if call.version >= 6 {
-            response.nullable_string(name.as_deref());
-            response.uuid(id);
+            let found = outcome.as_ref().ok().map(TopicName::as_str);
+            response.nullable_string(name.as_deref().or(found));
+            response.uuid(*id);
         } else {
             response.string(name.as_deref().unwrap_or_default());
         }
@@ -185,7 +234,11 @@ async fn delete_one(
     client: &Client,
     name: Option<&str>,
     id: u128,
-) -> Result<(), ResponseError> {
+) -> Result<TopicName, ResponseError> {
+    if name.is_some() == (id != 0) {
+        let message = "a topic needs either a name or an id";
+        return Err(ResponseError::new(KafkaError::INVALID_REQUEST, message));
+    }
     let name = match name {
         Some(name) => TopicName::parse(name).ok(),
         None => call.session.topic_names.name_of(client, id).await?,
@@ -199,5 +252,6 @@ async fn delete_one(
         ResponseError::new(error, "there is no such topic")
     };
     let name = name.ok_or_else(unknown)?;
-    Ok(client.admin().delete_topic(&name).await?)
+    client.admin().delete_topic(&name).await?;
+    Ok(name)
 }

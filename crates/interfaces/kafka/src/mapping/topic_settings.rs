@@ -1,87 +1,80 @@
-//! Kafka's names for the settings of topics.
+//! Changes and describes the settings of topics by Kafka's names. [`KafkaSetting`] says how each one is stored.
 
 use std::collections::BTreeMap;
 
-use flotilla_batch::TimestampType;
-use flotilla_client::admin::TopicSettings;
+use flotilla_client::admin::TopicDescription;
+use flotilla_config::{KafkaEffect, KafkaSetting, KafkaValues};
 
-const TIMESTAMP_TYPE: &str = "message.timestamp.type";
-const TIMESTAMP_TYPES: [(&str, &str); 2] = [
-    ("CreateTime", TimestampType::Create.as_str()),
-    ("LogAppendTime", TimestampType::LogAppend.as_str()),
-];
+use super::setting::{Setting, Source, ValueType};
 
-/// Settings that exist in both.
-const SHARED: [(&str, &str); 9] = [
-    ("cleanup.policy", "cleanup_policy"),
-    ("delete.retention.ms", "delete_retention_ms"),
-    ("max.compaction.lag.ms", "max_compaction_lag_ms"),
-    ("max.message.bytes", "max_record_bytes"),
-    (TIMESTAMP_TYPE, "timestamp_type"),
-    ("min.cleanable.dirty.ratio", "min_cleanable_ratio"),
-    ("min.compaction.lag.ms", "min_compaction_lag_ms"),
-    ("retention.bytes", "retention_bytes"),
-    ("retention.ms", "retention_ms"),
-];
+const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// Settings that change nothing here, with the values that describe what Flotilla does. Without such a value, any one is
-/// accepted.
-const WITHOUT_EFFECT: [(&str, Option<&str>); 16] = [
-    ("compression.type", Some("producer")),
-    ("file.delete.delay.ms", None),
-    ("flush.messages", None),
-    ("flush.ms", None),
-    ("index.interval.bytes", None),
-    ("local.retention.bytes", None),
-    ("local.retention.ms", None),
-    ("message.timestamp.after.max.ms", None),
-    ("message.timestamp.before.max.ms", None),
-    ("min.insync.replicas", None),
-    ("preallocate", None),
-    ("segment.bytes", None),
-    ("segment.index.bytes", None),
-    ("segment.jitter.ms", None),
-    ("segment.ms", None),
-    ("unclean.leader.election.enable", Some("false")),
-];
+/// What a request does with a setting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Set(String),
+    Reset,
+    /// Adds items to a list.
+    Append(String),
+    Subtract(String),
+}
 
-/// Changes of the configuration of a topic, by our names.
+impl Operation {
+    /// No value means the default.
+    pub(crate) fn set_or_reset(value: Option<String>) -> Self {
+        value.map_or(Self::Reset, Self::Set)
+    }
+
+    pub(crate) const fn needs_current_value(&self) -> bool {
+        matches!(self, Self::Append(_) | Self::Subtract(_))
+    }
+}
+
+/// Changes of the configuration of a topic, by our keys.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Changes {
     pub(crate) set: BTreeMap<String, String>,
     pub(crate) reset: Vec<String>,
     /// Kafka's names of the settings that were accepted and have no effect.
-    without_effect: Vec<String>,
+    without_effect: Vec<&'static str>,
 }
 
 impl Changes {
-    /// Sets a setting, or resets it if there is no value. The error says what is wrong.
-    pub(crate) fn add(&mut self, name: &str, value: Option<&str>) -> Result<(), String> {
-        if let Some((_, ours)) = SHARED.iter().find(|(theirs, _)| *theirs == name) {
-            self.set.remove(*ours);
-            self.reset.retain(|key| key != ours);
-            match value {
-                Some(value) => drop(self.set.insert((*ours).to_owned(), our_value(name, value)?)),
-                None => self.reset.push((*ours).to_owned()),
+    /// The last operation for a setting counts. `current` has the lists that are changed. The error says what is wrong.
+    pub(crate) fn of(
+        operations: &[(String, Operation)],
+        current: &[Setting],
+    ) -> Result<Self, String> {
+        let last: BTreeMap<_, _> = operations
+            .iter()
+            .map(|(name, operation)| (name, operation))
+            .collect();
+        let mut changes = Self::default();
+        for (name, operation) in last {
+            let setting = KafkaSetting::named(name);
+            let setting = setting.ok_or_else(|| format!("{name} is not a setting of topics"))?;
+            match operation {
+                Operation::Set(value) => changes.add(setting, value)?,
+                Operation::Reset => changes.reset.push(key_of(setting)),
+                Operation::Append(added) => {
+                    let list = format!("{},{added}", current_list(setting, current)?);
+                    changes.add(setting, list.trim_matches(','))?;
+                }
+                Operation::Subtract(removed) => {
+                    let removed: std::collections::HashSet<_> =
+                        KafkaValues::items(removed).collect();
+                    let items = KafkaValues::items(current_list(setting, current)?);
+                    let kept: Vec<_> = items.filter(|item| !removed.contains(item)).collect();
+                    changes.add(setting, &kept.join(","))?;
+                }
             }
-            return Ok(());
         }
-        match WITHOUT_EFFECT.iter().find(|(theirs, _)| *theirs == name) {
-            Some((_, Some(only))) if value.is_some_and(|value| value != *only) => {
-                Err(format!("{name} can only be {only}"))
-            }
-            Some((_, None)) if value.is_some() => {
-                self.without_effect.push(name.to_owned());
-                Ok(())
-            }
-            Some(_) => Ok(()),
-            None => Err(format!("the setting {name} is not supported")),
-        }
+        Ok(changes)
     }
 
     /// Resets all other settings that Kafka's clients know.
     pub(crate) fn reset_others(&mut self) {
-        let all = SHARED.iter().map(|(_, ours)| (*ours).to_owned());
+        let all = KafkaSetting::ALL.iter().map(key_of);
         self.reset = all.filter(|key| !self.set.contains_key(key)).collect();
     }
 
@@ -92,75 +85,117 @@ impl Changes {
             tracing::info!(
                 topic,
                 settings,
-                "accepted settings of a Kafka client that have no effect here"
+                "stored settings of a Kafka client that have no effect here"
             );
         }
     }
-}
 
-fn our_value(name: &str, value: &str) -> Result<String, String> {
-    if name != TIMESTAMP_TYPE {
-        return Ok(value.to_owned());
+    fn add(&mut self, setting: &KafkaSetting, text: &str) -> Result<(), String> {
+        let value = setting.parse(text).map_err(|error| error.to_string())?;
+        if setting.effect == KafkaEffect::Nothing {
+            self.without_effect.push(setting.name);
+        }
+        if let Some(key) = setting.counterpart() {
+            let ours = setting.counterpart_value(&value);
+            let ours = ours.ok_or_else(|| format!("{} cannot be {value}", setting.name))?;
+            let is_exact = setting.shown(&ours) == value;
+            self.set.insert(key.to_owned(), ours);
+            if is_exact {
+                return Ok(());
+            }
+        }
+        self.set.insert(setting.stored_key(), value);
+        Ok(())
     }
-    let known = TIMESTAMP_TYPES.iter().find(|(theirs, _)| *theirs == value);
-    let known = known.map(|(_, ours)| (*ours).to_owned());
-    known.ok_or_else(|| format!("{name} must be CreateTime or LogAppendTime"))
 }
 
-fn their_value<'a>(name: &str, value: &'a str) -> &'a str {
-    let known = TIMESTAMP_TYPES
+/// The key that is present whenever the setting is set.
+fn key_of(setting: &KafkaSetting) -> String {
+    setting
+        .counterpart()
+        .map_or_else(|| setting.stored_key(), str::to_owned)
+}
+
+fn current_list<'a>(setting: &KafkaSetting, current: &'a [Setting]) -> Result<&'a str, String> {
+    let found = current
         .iter()
-        .find(|(_, ours)| name == TIMESTAMP_TYPE && *ours == value);
-    known.map_or(value, |(theirs, _)| theirs)
+        .find(|one| one.name == setting.name && one.value_type == ValueType::List);
+    let found = found.map(|one| one.value.as_str());
+    found.ok_or_else(|| {
+        format!(
+            "{} is not a list, so it can only be set or deleted",
+            setting.name
+        )
+    })
 }
 
-/// A setting of a topic by Kafka's name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Setting {
-    pub(crate) name: &'static str,
-    pub(crate) value: String,
-    pub(crate) is_default: bool,
+/// The settings of a topic in which the given keys were set.
+pub(crate) fn describe(topic: &TopicDescription, explicit_keys: &[String]) -> Vec<Setting> {
+    let described = KafkaSetting::ALL.iter().filter_map(|setting| {
+        let default = default_of(setting, topic.replication_factor);
+        let own =
+            own_value(setting, &topic.config).filter(|_| explicit_keys.contains(&key_of(setting)));
+        Some(Setting {
+            name: setting.name,
+            source: own.map_or(Source::Default, |_| Source::Topic),
+            value: own.or(default.as_deref())?.to_owned(),
+            value_type: ValueType::of(setting.values),
+            default: setting.synonym.zip(default),
+            has_effect: setting.effect != KafkaEffect::Nothing,
+        })
+    });
+    described.collect()
 }
 
-/// The settings of a topic by Kafka's names.
-pub(crate) fn describe(topic: &TopicSettings) -> Vec<Setting> {
-    let shared = SHARED.iter().filter_map(|(name, ours)| {
-        Some(Setting {
-            name,
-            value: their_value(name, topic.values.get(*ours)?).to_owned(),
-            is_default: !topic.explicit_keys.iter().any(|key| key == ours),
-        })
-    });
-    let fixed = WITHOUT_EFFECT.iter().filter_map(|(name, only)| {
-        Some(Setting {
-            name,
-            value: (*only)?.to_owned(),
-            is_default: true,
-        })
-    });
-    shared.chain(fixed).collect()
+/// A write needs a majority of the replicas.
+pub(crate) fn default_of(setting: &KafkaSetting, replication_factor: u32) -> Option<String> {
+    match setting.name {
+        MIN_INSYNC_REPLICAS => Some((replication_factor / 2 + 1).to_string()),
+        _ => setting.default.map(str::to_owned),
+    }
+}
+
+fn own_value<'a>(setting: &KafkaSetting, config: &'a BTreeMap<String, String>) -> Option<&'a str> {
+    let written = config.get(&setting.stored_key()).map(String::as_str);
+    let Some(key) = setting.counterpart() else {
+        return written;
+    };
+    let ours = config.get(key)?;
+    let written = written.filter(|value| setting.counterpart_value(value).as_ref() == Some(ours));
+    Some(written.unwrap_or_else(|| setting.shown(ours)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn changes(name: &str, operation: Operation) -> Result<Changes, String> {
+        Changes::of(&[(name.to_owned(), operation)], &[])
+    }
+
     #[test]
-    fn unsupported_settings_are_refused_by_name() {
-        let mut changes = Changes::default();
-        changes.add("retention.ms", Some("5")).unwrap();
-        changes.add("segment.bytes", Some("5")).unwrap();
-        let refused = changes.add("compression.type", Some("gzip"));
+    fn value_is_stored_twice_only_if_its_counterpart_differs() {
+        let set = |value: &str| {
+            changes("retention.ms", Operation::Set(value.to_owned()))
+                .unwrap()
+                .set
+        };
+        assert_eq!(set("5000").len(), 1);
         assert_eq!(
-            refused.unwrap_err(),
-            "compression.type can only be producer"
+            (&*set("5")["retention_ms"], &*set("5")["kafka.retention.ms"]),
+            ("1000", "5")
         );
-        assert!(
-            changes
-                .add("leader.replication.throttled.replicas", None)
-                .is_err()
-        );
-        assert_eq!(changes.set, [("retention_ms".into(), "5".into())].into());
-        assert_eq!(changes.without_effect, ["segment.bytes"]);
+    }
+
+    #[test]
+    fn wrong_settings_are_refused_by_name() {
+        for (name, operation) in [
+            ("retention.hours", Operation::Reset),
+            ("retention.ms", Operation::Append("1".to_owned())),
+            ("segment.bytes", Operation::Set("large".to_owned())),
+            ("remote.storage.enable", Operation::Set("TRUE".to_owned())),
+        ] {
+            assert!(changes(name, operation).unwrap_err().contains(name));
+        }
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod topic_ids;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use flotilla_client::{ApiError, Client, ClientError, ErrorCode, Principal};
@@ -47,6 +48,8 @@ pub(crate) struct Session {
     pub(crate) throttle: Throttle,
     /// The address of the client.
     pub(crate) address: SocketAddr,
+    /// After version 0 of SaslHandshake, the messages of SASL come without a header.
+    pub(crate) expects_bare_token: AtomicBool,
     callers: Callers,
     state: Mutex<State>,
     redirected_at: Mutex<Instant>,
@@ -109,6 +112,7 @@ impl Session {
             produce_order: Mutex::default(),
             throttle: Throttle::default(),
             address,
+            expects_bare_token: AtomicBool::new(false),
             callers,
             state: Mutex::new(State {
                 credentials,

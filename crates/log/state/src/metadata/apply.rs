@@ -1,6 +1,6 @@
 //! Applies metadata commands. Each command is first checked completely, and then executed completely.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -233,6 +233,7 @@ impl MetadataState {
             name: name.clone(),
             config: TopicConfig::default(),
             explicit_defaults: BTreeSet::new(),
+            kafka_settings: BTreeMap::new(),
             replication_factor,
             partitions: Vec::new(),
             is_factor_chosen: false,
@@ -266,7 +267,7 @@ impl MetadataState {
 
     /// Requesting the current number of partitions is not an error, so that a request without a response can be
     /// repeated.
-    fn add_partitions(&mut self, name: &TopicName, total: u32) -> Effect {
+    pub(super) fn add_partitions(&mut self, name: &TopicName, total: u32) -> Effect {
         let topic = self.require_topic(name)?;
         let (id, current) = (topic.id, topic.partition_count());
         if total < current || total > TOPIC_PARTITIONS_MAX {
@@ -409,7 +410,7 @@ impl MetadataState {
         Ok(())
     }
 
-    fn require_topic(&self, name: &TopicName) -> Result<&Topic, MetadataRejection> {
+    pub(super) fn require_topic(&self, name: &TopicName) -> Result<&Topic, MetadataRejection> {
         self.topic_named(name)
             .ok_or_else(|| MetadataRejection::UnknownTopic { name: name.clone() })
     }

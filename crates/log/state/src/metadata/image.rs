@@ -1,7 +1,7 @@
 //! Encodes the metadata state. The result is the Raft snapshot of the metadata group, and the state from which a
 //! node starts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_config::TopicConfig;
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
@@ -126,6 +126,9 @@ struct TopicImage {
     is_factor_chosen: Option<bool>,
     #[n(12)]
     creator: Option<String>,
+    /// `None` if there are none.
+    #[n(13)]
+    kafka_settings: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Encode, Decode)]
@@ -349,6 +352,7 @@ fn topic_image(topic: &Topic) -> TopicImage {
         schemas: topic.schemas.iter().map(schema_image).collect(),
         is_internal: topic.is_internal.then_some(true),
         explicit_defaults: Some(topic.explicit_defaults.clone()).filter(|keys| !keys.is_empty()),
+        kafka_settings: Some(topic.kafka_settings.clone()).filter(|all| !all.is_empty()),
     }
 }
 
@@ -399,6 +403,7 @@ fn decode_topic(image: TopicImage) -> Result<Topic, DecodeError> {
         name,
         config,
         explicit_defaults: image.explicit_defaults.unwrap_or_default(),
+        kafka_settings: image.kafka_settings.unwrap_or_default(),
         replication_factor: image.replication_factor,
         is_factor_chosen: image.is_factor_chosen.unwrap_or_default(),
         creator: creator.transpose()?,

@@ -1,14 +1,15 @@
 //! The data of each topic in the metadata group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_config::{TopicConfig, TopicConfigError};
+use flotilla_config::{KafkaSetting, TopicConfig, TopicConfigError};
 use flotilla_types::{
     NodeId, PartitionIndex, Principal, RaftGroupId, Timestamp, TopicId, TopicName,
 };
 
 use super::FormatLevel;
+use crate::limits::TOPIC_KAFKA_SETTINGS_BYTES_MAX;
 
 /// Nodes of an earlier level do not keep [`Topic::explicit_defaults`], and must have the same state as the others.
 const EXPLICIT_DEFAULTS_FROM: FormatLevel = FormatLevel::new(1);
@@ -21,6 +22,8 @@ pub struct Topic {
     pub config: TopicConfig,
     /// The keys of `config` that were set to their default value, instead of being left out.
     pub explicit_defaults: BTreeSet<String>,
+    /// The values of [`KafkaSetting`] by their stored keys.
+    pub kafka_settings: BTreeMap<String, String>,
     pub replication_factor: u32,
     /// Whether a user has chosen the replication factor, so that it does not grow with the cluster. This is recorded from
     /// format level 2 on, and only where it makes a difference.
@@ -56,6 +59,9 @@ pub struct Partition {
 }
 
 impl Topic {
+    /// From this format level on, a topic has [`Self::kafka_settings`].
+    pub const KAFKA_SETTINGS_LEVEL: FormatLevel = FormatLevel::new(2);
+
     pub fn partition(&self, index: PartitionIndex) -> Option<&Partition> {
         self.partitions.get(usize::try_from(index.get()).ok()?)
     }
@@ -91,16 +97,20 @@ impl Topic {
     ) -> Result<bool, TopicConfigError> {
         let defaults = TopicConfig::default().entries();
         let mut config = self.config;
-        for key in unset {
+        let is_kafkas = |key: &str| {
+            level >= Self::KAFKA_SETTINGS_LEVEL && key.starts_with(KafkaSetting::PREFIX)
+        };
+        for key in unset.iter().filter(|key| !is_kafkas(key)) {
             let default = defaults.iter().find(|(name, _)| name == key);
             let (name, value) =
                 default.ok_or_else(|| TopicConfigError::UnknownKey { key: key.clone() })?;
             config.set(name, value)?;
         }
-        for (key, value) in set {
+        for (key, value) in set.iter().filter(|(key, _)| !is_kafkas(key)) {
             config.set(key, value)?;
         }
         let config = config.verify()?;
+        let kafka_settings = self.kafka_settings_after(set, unset)?;
         let is_explicit = |key: &&str| {
             let stays =
                 self.explicit_defaults.contains(*key) && !unset.iter().any(|one| one == key);
@@ -110,9 +120,39 @@ impl Topic {
         let at_default = entries.filter(|entry| defaults.contains(entry));
         let explicit = at_default.map(|(key, _)| key).filter(is_explicit);
         let explicit = explicit.map(str::to_owned).collect();
-        let is_changed = config != self.config || explicit != self.explicit_defaults;
+        let is_changed = config != self.config
+            || explicit != self.explicit_defaults
+            || kafka_settings != self.kafka_settings;
+        self.kafka_settings = kafka_settings;
         (self.config, self.explicit_defaults) = (config, explicit);
         Ok(is_changed)
+    }
+
+    /// The values were validated before they were proposed. A change of a counterpart removes Kafka's form of its value.
+    fn kafka_settings_after(
+        &self,
+        set: &[(String, String)],
+        unset: &[String],
+    ) -> Result<BTreeMap<String, String>, TopicConfigError> {
+        let mut settings = self.kafka_settings.clone();
+        for key in set.iter().map(|(key, _)| key).chain(unset) {
+            let outdated = KafkaSetting::with_counterpart(key).map(KafkaSetting::stored_key);
+            settings.remove(outdated.as_ref().unwrap_or(key));
+        }
+        let added = set
+            .iter()
+            .filter(|(key, _)| key.starts_with(KafkaSetting::PREFIX));
+        settings.extend(added.cloned());
+        let sizes = settings.iter().map(|(key, value)| key.len() + value.len());
+        let bytes: usize = sizes.sum();
+        if bytes > TOPIC_KAFKA_SETTINGS_BYTES_MAX {
+            return Err(TopicConfigError::Value {
+                key: "Kafka's settings",
+                value: format!("{bytes} bytes"),
+                expected: "at most 16 KiB in all",
+            });
+        }
+        Ok(settings)
     }
 
     pub fn raft_groups(&self) -> impl Iterator<Item = RaftGroupId> {

@@ -122,7 +122,8 @@ impl Admin {
     }
 
     /// Whether the caller may perform an action on a resource, both in the form of a rule.
-    pub(crate) async fn may(&self, action: &str, resource: &str) -> Result<bool, ClientError> {
+    #[doc(hidden)]
+    pub async fn may(&self, action: &str, resource: &str) -> Result<bool, ClientError> {
         let question = AccessQuestion {
             action: action.to_owned(),
             resource: resource.to_owned(),

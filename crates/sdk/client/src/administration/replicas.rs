@@ -155,6 +155,82 @@ impl Admin {
         topic: NewTopic,
         replicas: &[Vec<NodeId>],
     ) -> Result<AssignedTopic, ClientError> {
+        let response = self.send_assigned_topic(topic, replicas, false).await?;
+        Ok(AssignedTopic {
+            topic: read_topic(response.topic)?,
+            warnings: response.warnings,
+        })
+    }
+
+    /// Fails as [`Self::create_assigned_topic`] would, and creates nothing.
+    pub async fn validate_assigned_topic(
+        &self,
+        topic: NewTopic,
+        replicas: &[Vec<NodeId>],
+    ) -> Result<(), ClientError> {
+        self.send_assigned_topic(topic, replicas, true)
+            .await
+            .map(drop)
+    }
+
+    /// Raises the number of partitions of a topic to `partitions`, with the nodes of each new one. The caller must also be
+    /// allowed to alter the cluster.
+    pub async fn add_assigned_partitions(
+        &self,
+        name: &TopicName,
+        partitions: u32,
+        replicas: &[Vec<NodeId>],
+    ) -> Result<TopicDescription, ClientError> {
+        let response = self
+            .send_assigned_partitions(name, partitions, replicas, false)
+            .await?;
+        read_topic(response.topic)
+    }
+
+    /// Fails as [`Self::add_assigned_partitions`] would, and adds nothing.
+    pub async fn validate_assigned_partitions(
+        &self,
+        name: &TopicName,
+        partitions: u32,
+        replicas: &[Vec<NodeId>],
+    ) -> Result<(), ClientError> {
+        self.send_assigned_partitions(name, partitions, replicas, true)
+            .await
+            .map(drop)
+    }
+
+    async fn send_assigned_partitions(
+        &self,
+        name: &TopicName,
+        partitions: u32,
+        replicas: &[Vec<NodeId>],
+        dry_run: bool,
+    ) -> Result<v1::AddAssignedPartitionsResponse, ClientError> {
+        let request = v1::AddAssignedPartitionsRequest {
+            name: name.to_string(),
+            partitions,
+            replicas: replicas.iter().map(|nodes| write_nodes(nodes)).collect(),
+            dry_run,
+        };
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
+            async move {
+                explained(
+                    replica_client(channel)
+                        .add_assigned_partitions(request)
+                        .await,
+                )
+            }
+        };
+        self.core.call(Repeat::IfDefinite, send).await
+    }
+
+    async fn send_assigned_topic(
+        &self,
+        topic: NewTopic,
+        replicas: &[Vec<NodeId>],
+        dry_run: bool,
+    ) -> Result<v1::CreateAssignedTopicResponse, ClientError> {
         let differs =
             |given: Option<u32>, count| given.is_some_and(|given| given as usize != count);
         if differs(topic.partitions, replicas.len())
@@ -170,17 +246,13 @@ impl Admin {
             name: topic.name.to_string(),
             partitions: replicas.iter().map(|nodes| write_nodes(nodes)).collect(),
             config: topic.config,
-            dry_run: false,
+            dry_run,
         };
         let send = |channel, timeout| {
             let request = within(timeout, request.clone());
             async move { explained(replica_client(channel).create_assigned_topic(request).await) }
         };
-        let response = self.core.call(Repeat::IfDefinite, send).await?;
-        Ok(AssignedTopic {
-            topic: read_topic(response.topic)?,
-            warnings: response.warnings,
-        })
+        self.core.call(Repeat::IfDefinite, send).await
     }
 
     /// The moves of these topics. Without names, all moves that the caller may see.
@@ -276,7 +348,7 @@ fn write_nodes(nodes: &[NodeId]) -> v1::ReplicaSet {
 }
 
 /// A node of an earlier release refuses these calls without a message.
-fn explained<T>(response: Result<T, Status>) -> Result<T, Status> {
+pub(super) fn explained<T>(response: Result<T, Status>) -> Result<T, Status> {
     response.map_err(|status| match status.code() {
         Code::Unimplemented => {
             let message =

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
+use flotilla_protocol::v1::validate_topic_change_request::Change;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{Offset, PartitionIndex, TopicId, TopicName};
 use tonic::Request;
 
 use super::Admin;
 use super::cluster::{PartitionLeader, read_leader, read_nodes};
+use super::replicas::explained;
 use crate::core::{Repeat, within};
 use crate::{ClientError, NodeChannel};
 
@@ -99,12 +101,7 @@ pub struct TopicSummary {
 impl Admin {
     /// Creates a topic. Returns when the partitions have leaders.
     pub async fn create_topic(&self, topic: NewTopic) -> Result<TopicDescription, ClientError> {
-        let request = v1::CreateTopicRequest {
-            name: topic.name.to_string(),
-            partitions: topic.partitions,
-            replication_factor: topic.replication_factor,
-            config: topic.config,
-        };
+        let request = write_new_topic(topic);
         let send = |channel, timeout| {
             let request = within(timeout, request.clone());
             async move { topic_client(channel).create_topic(request).await }
@@ -152,6 +149,60 @@ impl Admin {
             values: topic.config,
             explicit_keys: topic.explicit_keys,
         })
+    }
+
+    /// A topic, and the keys of its configuration that were set. Only for interfaces of a node.
+    #[doc(hidden)]
+    pub async fn describe_topic_with_keys(
+        &self,
+        name: &TopicName,
+    ) -> Result<(TopicDescription, Vec<String>), ClientError> {
+        let described = self.descriptions(std::slice::from_ref(name)).await?.pop();
+        let mut topic = read_result(described.and_then(|described| described.result))?;
+        let keys = std::mem::take(&mut topic.explicit_keys);
+        Ok((read_topic(Some(topic))?, keys))
+    }
+
+    /// Fails as [`Self::create_topic`] would, and creates nothing.
+    pub async fn validate_create_topic(&self, topic: NewTopic) -> Result<(), ClientError> {
+        self.validate_topic_change(Change::Create(write_new_topic(topic)))
+            .await
+    }
+
+    /// Fails as [`Self::alter_topic`] would, and changes nothing.
+    pub async fn validate_alter_topic(
+        &self,
+        name: &TopicName,
+        set: BTreeMap<String, String>,
+        reset: Vec<String>,
+    ) -> Result<(), ClientError> {
+        let name = name.to_string();
+        let request = v1::AlterTopicRequest { name, set, reset };
+        self.validate_topic_change(Change::Alter(request)).await
+    }
+
+    /// Fails as [`Self::add_partitions`] would, and adds nothing.
+    pub async fn validate_add_partitions(
+        &self,
+        name: &TopicName,
+        partitions: u32,
+    ) -> Result<(), ClientError> {
+        let name = name.to_string();
+        let request = v1::AddPartitionsRequest { name, partitions };
+        self.validate_topic_change(Change::AddPartitions(request))
+            .await
+    }
+
+    async fn validate_topic_change(&self, change: Change) -> Result<(), ClientError> {
+        let request = v1::ValidateTopicChangeRequest {
+            change: Some(change),
+        };
+        let send = |channel, timeout| {
+            let request = within(timeout, request.clone());
+            async move { explained(topic_client(channel).validate_topic_change(request).await) }
+        };
+        self.core.call(Repeat::Always, send).await?;
+        Ok(())
     }
 
     async fn descriptions(
@@ -257,6 +308,15 @@ impl Admin {
 
 fn topic_client(channel: NodeChannel) -> TopicAdminClient<NodeChannel> {
     TopicAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+}
+
+fn write_new_topic(topic: NewTopic) -> v1::CreateTopicRequest {
+    v1::CreateTopicRequest {
+        name: topic.name.to_string(),
+        partitions: topic.partitions,
+        replication_factor: topic.replication_factor,
+        config: topic.config,
+    }
 }
 
 fn read_description(

@@ -425,6 +425,13 @@ impl TopicAdmin for FakeNode {
         Err(Status::unimplemented("the fake keeps its records"))
     }
 
+    async fn validate_topic_change(
+        &self,
+        _request: Request<v1::ValidateTopicChangeRequest>,
+    ) -> Result<Response<v1::ValidateTopicChangeResponse>, Status> {
+        Err(Status::unimplemented("the fake is like an earlier release"))
+    }
+
     async fn find_record(
         &self,
         _request: Request<v1::FindRecordRequest>,

@@ -10,7 +10,7 @@ use super::{consumer_format, group_error, parse_group};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
-use crate::handlers::cluster::NOT_ASKED;
+use crate::handlers::authorized::{Authorized, NOT_ASKED};
 use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
 use crate::handlers::{Call, Handled};
@@ -35,11 +35,13 @@ pub(in crate::handlers) async fn as_classic(
     response: &mut Writer,
 ) -> Handled {
     let version = call.version;
-    let groups = describe_all(client, request.array(Reader::string)?).await;
+    let ids = request.array(Reader::string)?;
+    let authorized = Authorized::new(client, version >= 3 && request.bool()?);
+    let groups = describe_all(client, ids, authorized).await;
     if version >= 1 {
         response.throttle_time();
     }
-    response.array(groups, |response, (id, group)| {
+    response.array(groups, |response, (id, group, operations)| {
         match &group {
             _ if version >= 6 => write_error(response, group.as_ref().err()),
             Err(error) if error.code == KafkaError::GROUP_ID_NOT_FOUND => {
@@ -73,7 +75,7 @@ pub(in crate::handlers) async fn as_classic(
             response.end();
         });
         if version >= 3 {
-            response.i32(NOT_ASKED);
+            response.i32(operations);
         }
         response.end();
     });
@@ -87,9 +89,10 @@ pub(in crate::handlers) async fn as_consumer(
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
-    let groups = describe_all(client, request.array(Reader::string)?).await;
+    let ids = request.array(Reader::string)?;
+    let groups = describe_all(client, ids, Authorized::new(client, request.bool()?)).await;
     response.throttle_time();
-    response.array(groups, |response, (id, group)| {
+    response.array(groups, |response, (id, group, operations)| {
         let group = group.and_then(|group| match group_type(&group.protocol) {
             CONSUMER => Ok(group),
             // The client then sends DescribeGroups.
@@ -109,7 +112,7 @@ pub(in crate::handlers) async fn as_consumer(
         response.array(group.members, |response, member| {
             write_consumer(response, member, call.version)
         });
-        response.i32(NOT_ASKED);
+        response.i32(operations);
         response.end();
     });
     response.end();
@@ -150,21 +153,20 @@ pub(in crate::handlers) async fn delete(
 async fn describe_all(
     client: &Client,
     ids: Vec<String>,
-) -> Vec<(String, Result<KafkaGroup, ResponseError>)> {
+    mut authorized: Authorized<'_>,
+) -> Vec<(String, Result<KafkaGroup, ResponseError>, i32)> {
     let ids = distinct(ids);
     let mut groups = Vec::with_capacity(ids.len());
     for id in ids {
         let request = DescribeKafkaGroupRequest {
             group_id: stored_id(&id),
         };
-        groups.push((
-            id,
-            client
-                .kafka_groups()
-                .describe(&request)
-                .await
-                .map_err(group_error),
-        ));
+        let group = client.kafka_groups().describe(&request).await;
+        let operations = match group.is_ok() {
+            true => authorized.on_group(&request.group_id).await,
+            false => NOT_ASKED,
+        };
+        groups.push((id, group.map_err(group_error), operations));
     }
     groups
 }

@@ -23,6 +23,11 @@ impl MetadataState {
                 replicas,
                 config,
             } => self.create_chosen_topic(name, replicas, config),
+            ReplicaCommand::AddPartitions {
+                name,
+                total,
+                replicas,
+            } => self.add_chosen_partitions(name, *total, replicas),
             ReplicaCommand::Change {
                 placement_version,
                 duties,
@@ -105,6 +110,35 @@ impl MetadataState {
             partition.replicas.clone_from(nodes);
         }
         Ok(created)
+    }
+
+    fn add_chosen_partitions(
+        &mut self,
+        name: &TopicName,
+        total: u32,
+        replicas: &[Vec<NodeId>],
+    ) -> Effect {
+        let topic = self.require_topic(name)?;
+        let (id, current) = (topic.id, topic.partitions.len());
+        if current + replicas.len() != total as usize {
+            return Err(MetadataRejection::InvalidPartitionCount {
+                current: Some(topic.partition_count()),
+                requested: total,
+            });
+        }
+        let factor = topic.replication_factor as usize;
+        if let Some(other) = replicas.iter().find(|nodes| nodes.len() != factor) {
+            let requested = u32::try_from(other.len()).unwrap_or(u32::MAX);
+            return Err(MetadataRejection::InvalidReplicationFactor { requested });
+        }
+        self.check_chosen_nodes(replicas)?;
+        let added = self.add_partitions(name, total)?;
+        let topic = self.topics.get_mut(&id);
+        let topic = topic.expect("invariant: a required topic exists");
+        for (partition, nodes) in topic.partitions.iter_mut().skip(current).zip(replicas) {
+            partition.replicas.clone_from(nodes);
+        }
+        Ok(added)
     }
 
     fn check_chosen_nodes(&self, partitions: &[Vec<NodeId>]) -> Result<(), MetadataRejection> {

@@ -21,6 +21,12 @@ pub enum ReplicaCommand {
         replicas: ChosenReplicas,
         config: Vec<(String, String)>,
     },
+    /// Adds a partition for each list of nodes. The topic must then have `total` partitions.
+    AddPartitions {
+        name: TopicName,
+        total: u32,
+        replicas: Vec<Vec<NodeId>>,
+    },
     /// Like [`ChangePlacement`](crate::metadata::MetadataCommand::ChangePlacement), together with replication factors.
     Change {
         placement_version: u64,
@@ -89,6 +95,15 @@ pub(in crate::metadata) enum ReplicaCommandBody {
         #[n(4)]
         settles_zones: bool,
     },
+    #[n(3)]
+    AddPartitions {
+        #[n(0)]
+        name: String,
+        #[n(1)]
+        total: u32,
+        #[n(2)]
+        replicas: Vec<Vec<u64>>,
+    },
 }
 
 #[derive(Encode, Decode)]
@@ -119,6 +134,15 @@ impl ReplicaCommandBody {
                 name: name.to_string(),
                 replicas: replicas.into(),
                 config,
+            },
+            ReplicaCommand::AddPartitions {
+                name,
+                total,
+                replicas,
+            } => Self::AddPartitions {
+                name: name.to_string(),
+                total,
+                replicas: replicas.into_iter().map(node_numbers).collect(),
             },
             ReplicaCommand::Change {
                 placement_version,
@@ -156,6 +180,15 @@ impl ReplicaCommandBody {
                 name: parse_name(&name)?,
                 replicas: replicas.into(),
                 config,
+            },
+            Self::AddPartitions {
+                name,
+                total,
+                replicas,
+            } => ReplicaCommand::AddPartitions {
+                name: parse_name(&name)?,
+                total,
+                replicas: replicas.into_iter().map(node_ids).collect(),
             },
             Self::Change {
                 placement_version,

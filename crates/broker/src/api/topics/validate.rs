@@ -1,0 +1,48 @@
+//! Checks a change of a topic without making it.
+
+use flotilla_protocol::v1::validate_topic_change_request::Change;
+use flotilla_protocol::{ApiError, v1};
+use flotilla_state::metadata::MetadataCommand;
+use flotilla_types::TopicName;
+
+use super::service::TopicService;
+use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::errors;
+use crate::core::origin::Origin;
+
+impl Call for v1::ValidateTopicChangeRequest {
+    type Service = TopicService;
+    type Response = v1::ValidateTopicChangeResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        match &self.change {
+            Some(Change::Create(request)) => request.access(),
+            Some(Change::Alter(request)) => request.access(),
+            Some(Change::AddPartitions(request)) => request.access(),
+            None => Access::Anyone,
+        }
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for v1::ValidateTopicChangeRequest {
+    async fn handle(self, service: &TopicService, _: Origin) -> Result<Self::Response, ApiError> {
+        let change = self.change;
+        let change = change.ok_or_else(|| errors::invalid("the request has no change: set one"))?;
+        service.node().catch_up().await?;
+        let command = match change {
+            Change::Create(request) => service.creation(request).await?.0,
+            Change::Alter(request) => service.alteration(request).await?.0,
+            Change::AddPartitions(request) => MetadataCommand::AddPartitions {
+                name: TopicName::parse(&request.name)?,
+                total: request.partitions,
+            },
+        };
+        service.rehearse(&command)?;
+        Ok(v1::ValidateTopicChangeResponse {})
+    }
+}
