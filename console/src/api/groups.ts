@@ -9,6 +9,10 @@ export const groupsQuery = polledList(
   POLL_MS.list,
 );
 
+/** The id that Kafka's clients use. Links and calls use `group`, which can be an escaped or shortened form of it. */
+export const groupName = (line: Bodies['GroupLine']) => line.name || line.group;
+export const isEncodedGroup = (id: string) => /\.(escaped|shortened)$/.test(id);
+
 export const describeGroup = (name: string) => get<Group>(path`/v1/groups/${name}`);
 export const groupQuery = (name: string) => polled(describeGroup(name), POLL_MS.detail);
 

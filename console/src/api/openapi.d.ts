@@ -246,6 +246,7 @@ export interface components {
             group: string;
             /** Format: int32 */
             members: number;
+            name?: string | null;
         };
         GroupsBody: {
             groups: components["schemas"]["GroupLine"][];

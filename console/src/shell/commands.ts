@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/preact-query';
 import { connectorsQuery } from '../api/connectors';
-import { groupsQuery } from '../api/groups';
+import { groupName, groupsQuery } from '../api/groups';
 import { servicesQuery } from '../api/services';
 import { subscriptionsQuery } from '../api/subscriptions';
 import { isInternal, topicsQuery } from '../api/topics';
@@ -61,7 +61,7 @@ export function useCommands(input: string): { commands: PaletteCommand[]; isLoad
     ...(topics.data ?? [])
       .filter(({ name }) => !isInternal(name))
       .map(({ name }) => link('topic', name, links.topic(name))),
-    ...(groups.data ?? []).map(({ group }) => link('group', group, links.group(group))),
+    ...(groups.data ?? []).map((line) => link('group', groupName(line), links.group(line.group))),
     ...(subscriptions.data ?? []).map(({ name }) => link('subscription', name, links.subscription(name))),
     ...(connectors.data ?? []).map(({ name }) => link('connector', name, links.connector(name))),
     ...(services.data?.services ?? []).map(({ type }) => link('service', type, links.service(type))),

@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/preact-query';
-import { type Group, groupQuery } from '../../api/groups';
+import { type Group, groupName, groupQuery, groupsQuery, isEncodedGroup } from '../../api/groups';
 import type { History } from '../../api/history';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { Charts, HistoryChart } from '../../charts/HistoryChart';
@@ -40,6 +40,8 @@ const PARTITION_COLUMNS: Column<PartitionLag>[] = [
 export function GroupPage({ name }: Route) {
   const query = useQuery(groupQuery(name));
   const group = query.data;
+  const lines = useQuery({ ...groupsQuery, enabled: isEncodedGroup(name) }).data;
+  const line = lines?.find((one) => one.group === name);
   const actions = group && (
     <>
       <ChangeButton change={groupDeletion(name)} />
@@ -48,7 +50,7 @@ export function GroupPage({ name }: Route) {
   );
   return (
     <Page
-      title={name}
+      title={line ? groupName(line) : name}
       parent={{ title: 'Consumer groups', href: links.groups }}
       status={group && <StateBadge state={groupState(group.members.length)} />}
       actions={actions}

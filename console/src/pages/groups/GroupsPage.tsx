@@ -1,10 +1,11 @@
 import { useQuery } from '@tanstack/preact-query';
 import type { Bodies } from '../../api/call';
 import { type GroupLag, useVisibleCluster } from '../../api/cluster';
-import { groupsQuery } from '../../api/groups';
+import { groupName, groupsQuery } from '../../api/groups';
 import { count, duration, largest, sum } from '../../format/numbers';
+import { oneLine } from '../../format/text';
 import { links } from '../../routing/links';
-import { type Column, linkColumn, numberColumn, secondary, stateColumn } from '../../table/column';
+import { type Column, numberColumn, secondary, stateColumn } from '../../table/column';
 import { Table } from '../../table/Table';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
@@ -15,7 +16,12 @@ type Row = Bodies['GroupLine'] & { lags?: GroupLag[] };
 export const groupState = (members: number) => (members > 0 ? 'consuming' : 'no-members');
 
 const COLUMNS: Column<Row>[] = [
-  linkColumn('Group', (row) => row.group, links.group),
+  {
+    title: 'Group',
+    value: groupName,
+    cell: (row) => <a href={links.group(row.group)}>{oneLine(groupName(row), 255)}</a>,
+    layout: 'wrap',
+  },
   stateColumn((row) => groupState(row.members)),
   secondary({
     title: 'Topics',
