@@ -59,6 +59,17 @@ pub const COORDINATOR_JOBS_MAX: usize = 10_000;
 /// Maximum size of the settings of one topic that only Kafka has, in bytes.
 pub const TOPIC_KAFKA_SETTINGS_BYTES_MAX: usize = 16 << 10;
 
+/// Maximum number of transactional ids per coordinator.
+pub const COORDINATOR_TRANSACTIONAL_IDS_MAX: usize = 50_000;
+/// Time without use after which a transactional id makes room for a new one in a full coordinator, in milliseconds.
+pub const TRANSACTIONAL_ID_EXPIRY_MS_MIN: u64 = 60 * 60 * 1_000;
+/// Maximum number of partitions and consumer groups in one transaction.
+pub const TRANSACTION_PARTICIPANTS_MAX: usize = 20_000;
+/// Maximum number of partitions and consumer groups in all unfinished transactions of a coordinator.
+pub const COORDINATOR_PARTICIPANTS_MAX: usize = 500_000;
+/// Maximum number of producers whose last transaction with offsets a coordinator remembers.
+pub const COORDINATOR_ENDED_PRODUCERS_MAX: usize = 10_000;
+
 /// Maximum number of versions of one topic's schema.
 pub const SCHEMA_VERSIONS_MAX: usize = 100;
 /// Maximum total size of all schema versions in a cluster, in bytes.

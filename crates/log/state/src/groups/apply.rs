@@ -110,6 +110,11 @@ impl CoordinatorState {
                 let applied = self.apply_kafka(group, command, self.not_before_sweep(*now));
                 Ok(CoordinatorOutcome::Kafka(applied))
             }
+            CoordinatorCommand::Transaction(command, now) => Ok(CoordinatorOutcome::Transaction(self.transactions.apply(command, *now))),
+            CoordinatorCommand::Participant(command, now) => {
+                let applied = self.apply_participant(command, self.not_before_sweep(*now));
+                Ok(CoordinatorOutcome::Participant(applied))
+            }
         };
         effect.unwrap_or_else(CoordinatorOutcome::Rejected)
     }
@@ -268,7 +273,7 @@ impl CoordinatorState {
         let idle_since = now.minus_millis(idle_ms);
         let before = self.groups.len();
         self.groups.retain(|id, group| {
-            !group.members.is_empty() || group.active_at > idle_since || kept.contains(id)
+            !group.members.is_empty() || !group.pending.is_empty() || group.active_at > idle_since || kept.contains(id)
         });
         let count = before - self.groups.len();
         CoordinatorOutcome::GroupsExpired { count }
@@ -367,7 +372,7 @@ impl Group {
             results.push(if is_stale && !Defect::CommitUnfenced.is_planted() {
                 Err(CommitRejection::StaleGeneration { generation })
             } else {
-                store(&mut self.offsets, commit, now)
+                store(&mut self.offsets, commit, now).inspect(|()| self.pending.supersede(commit.partition))
             });
         }
         if results.iter().any(Result::is_ok) {

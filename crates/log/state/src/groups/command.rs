@@ -7,6 +7,7 @@ use flotilla_types::{
 use super::jobs::JobCommand;
 use super::kafka::KafkaCommand;
 use super::services::ServiceCommand;
+use super::transactions::{ParticipantCommand, TransactionCommand};
 use super::{Settlement, Subscription};
 
 /// A command that every replica of a coordinator applies.
@@ -92,6 +93,10 @@ pub enum CoordinatorCommand {
         command: ServiceCommand,
         now: Timestamp,
     },
+    /// From format level 2 on.
+    Transaction(TransactionCommand, Timestamp),
+    /// From format level 2 on.
+    Participant(ParticipantCommand, Timestamp),
 }
 
 /// An offset to be committed.

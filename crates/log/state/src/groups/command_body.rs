@@ -11,6 +11,7 @@ use super::bodies::{
 use super::jobs::JobCommandBody;
 use super::kafka::KafkaCommand;
 use super::services::ServiceCommand;
+use super::transactions::{ParticipantCommand, TransactionCommand};
 use super::{CoordinatorCommand, OffsetCommit, Settlement};
 use crate::{DecodeError, wire};
 
@@ -133,6 +134,10 @@ enum CommandBody {
     },
     #[n(12)]
     Service(#[n(0)] String, #[n(1)] ServiceCommand, #[n(2)] i64),
+    #[n(13)]
+    Transaction(#[n(0)] TransactionCommand, #[n(1)] i64),
+    #[n(14)]
+    Participant(#[n(0)] ParticipantCommand, #[n(1)] i64),
 }
 
 #[derive(Encode, Decode)]
@@ -266,6 +271,8 @@ impl CommandBody {
                 command,
                 now,
             } => Self::Service(service.to_string(), command, now.as_millis()),
+            CoordinatorCommand::Transaction(command, now) => Self::Transaction(command, now.as_millis()),
+            CoordinatorCommand::Participant(command, now) => Self::Participant(command, now.as_millis()),
             CoordinatorCommand::Job(command) => Self::Job(JobCommandBody::from_command(command)),
             CoordinatorCommand::Settle {
                 group,
@@ -396,6 +403,8 @@ impl CommandBody {
                 command,
                 now: Timestamp::from_millis(now_ms),
             },
+            Self::Transaction(command, now_ms) => CoordinatorCommand::Transaction(command, Timestamp::from_millis(now_ms)),
+            Self::Participant(command, now_ms) => CoordinatorCommand::Participant(command, Timestamp::from_millis(now_ms)),
             Self::Job(command) => CoordinatorCommand::Job(command.into_command(WHAT)?),
             Self::Settle {
                 group,

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_types::{Generation, MemberId, PartitionId, TopicId};
 
+use super::kafka::GroupProtocol;
+use super::transactions::PendingOffsets;
 use super::{Group, Member};
 
 /// The target assignment. Members that are not included get no partitions.
@@ -41,11 +43,13 @@ impl Group {
             .flat_map(Member::holdings)
             .map(|(of, _)| of)
             .collect();
+        let withholds = |partition| waits_for_verdict(&self.protocol, &self.pending, partition);
         let nothing = BTreeSet::new();
         let mut is_changed = false;
         for (id, member) in &mut self.members {
             let target = targets.get(id).unwrap_or(&nothing);
-            let aimed = share_for_target(member, target, &taken, generation);
+            let mut aimed = share_for_target(member, target, &taken, generation);
+            aimed.held.retain(|partition, _| taken.contains(partition) || !withholds(*partition));
             is_changed |= aimed.awaited != member.awaited;
             if aimed.held != member.held || aimed.revoked != member.revoked {
                 is_changed = true;
@@ -101,6 +105,7 @@ impl Group {
     pub(super) fn forget(&mut self, topics: &BTreeSet<TopicId>) {
         let stays = |partition: &PartitionId| !topics.contains(&partition.topic);
         self.offsets.retain(|partition, _| stays(partition));
+        self.pending.retain(stays);
         self.forget_settled(topics);
         for member in self.members.values_mut() {
             let before = (member.held.len(), member.revoked.len());
@@ -127,6 +132,9 @@ impl Group {
                 let Some(old) = freed.get(partition) else {
                     return true;
                 };
+                if waits_for_verdict(&self.protocol, &self.pending, *partition) {
+                    return false;
+                }
                 self.generation = self.generation.max(Generation::new(old.get() + 1));
                 member.held.insert(*partition, self.generation);
                 false
@@ -137,6 +145,12 @@ impl Group {
             }
         }
     }
+}
+
+/// Whether no member may receive the partition, because a transaction may still commit an offset of it. Kafka's clients
+/// wait by themselves.
+fn waits_for_verdict(protocol: &GroupProtocol, pending: &PendingOffsets, partition: PartitionId) -> bool {
+    *protocol == GroupProtocol::Flotilla && pending.has(partition)
 }
 
 /// The partitions that a member holds, releases and awaits.

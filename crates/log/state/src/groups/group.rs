@@ -6,6 +6,7 @@ use flotilla_types::{Generation, MemberId, Offset, PartitionId, Timestamp, Topic
 
 use super::kafka::{GroupProtocol, KafkaMember};
 use super::settling::Settled;
+use super::transactions::PendingOffsets;
 
 /// A consumer group. It exists from its first member or offset until it is deleted or expires.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,6 +15,7 @@ pub struct Group {
     pub(super) generation: Generation,
     pub(super) members: BTreeMap<MemberId, Member>,
     pub(super) offsets: BTreeMap<PartitionId, CommittedOffset>,
+    pub(super) pending: PendingOffsets,
     pub(super) active_at: Timestamp,
     /// The greatest assignment version that a member of this group has ever had.
     pub(super) last_assignment_version: u64,
@@ -69,6 +71,7 @@ impl Group {
             generation: Generation::new(0),
             members: BTreeMap::new(),
             offsets: BTreeMap::new(),
+            pending: PendingOffsets::default(),
             active_at: now,
             last_assignment_version: 0,
             settled: Settled::default(),

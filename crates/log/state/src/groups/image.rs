@@ -1,5 +1,5 @@
-//! Encodes the groups, jobs and services of a coordinator. The result is its Raft snapshot, and the state from which a node
-//! starts.
+//! Encodes the groups, jobs, services and transactions of a coordinator. The result is its Raft snapshot, and the state
+//! from which a node starts.
 //!
 //! Decoding checks the invariants of the module for every group. Damage that no checksum detected can therefore not
 //! cause two members to read one partition.
@@ -18,6 +18,7 @@ use super::jobs::{Jobs, JobsImage};
 use super::kafka::{GroupProtocol, KafkaMember};
 use super::services::Services;
 use super::settling::Settled;
+use super::transactions::{EndedNumbers, PendingOffsets, TransactionsImage};
 use super::{CommittedOffset, CoordinatorState, Group, Member};
 use crate::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 use crate::{DecodeError, wire};
@@ -41,6 +42,11 @@ struct StateImage {
     /// `None` if there has never been a service.
     #[n(4)]
     services: Option<Services>,
+    /// These two are `None` if they are empty, as before format level 2.
+    #[n(5)]
+    transactions: Option<TransactionsImage>,
+    #[n(6)]
+    ended: Option<EndedNumbers>,
 }
 
 /// All lists are sorted.
@@ -68,6 +74,9 @@ struct GroupImage {
     protocol: Option<GroupProtocol>,
     #[n(15)]
     full_name: Option<String>,
+    /// `None` means empty, as before format level 2.
+    #[n(9)]
+    pending: Option<PendingOffsets>,
 }
 
 #[derive(Encode, Decode)]
@@ -131,6 +140,8 @@ impl CoordinatorState {
             jobs: JobsImage::new(&self.jobs),
             swept_at_ms: self.swept_at.map(Timestamp::as_millis),
             services: (self.services != Services::default()).then(|| self.services.clone()),
+            transactions: TransactionsImage::new(&self.transactions),
+            ended: (!self.ended.is_empty()).then(|| self.ended.clone()),
         };
         wire::encode(FORMAT, &image)
     }
@@ -160,6 +171,8 @@ impl CoordinatorState {
                 image.jobs.read()?
             },
             services: image.services.unwrap_or_default().verify()?,
+            transactions: image.transactions.unwrap_or_default().read()?,
+            ended: image.ended.unwrap_or_default(),
             swept_at: image.swept_at_ms.map(Timestamp::from_millis),
         })
     }
@@ -185,6 +198,7 @@ fn group_image(id: &GroupId, group: &Group) -> GroupImage {
         settled: settled_image(&group.settled),
         protocol: (group.protocol != GroupProtocol::Flotilla).then(|| group.protocol.clone()),
         full_name: group.full_name.clone(),
+        pending: (!group.pending.is_empty()).then(|| group.pending.clone()),
     }
 }
 
@@ -219,8 +233,9 @@ fn read_settled(image: SettledImage) -> Result<Settled, DecodeError> {
 }
 
 fn read_group(image: GroupImage) -> Result<(GroupId, Group), DecodeError> {
+    // A transaction stores its offsets even if the group has filled up in the meantime.
     ensure(
-        image.members.len() <= GROUP_MEMBERS_MAX && image.offsets.len() <= GROUP_OFFSETS_MAX,
+        image.members.len() <= GROUP_MEMBERS_MAX && image.offsets.len() <= 2 * GROUP_OFFSETS_MAX,
         "a group is too large",
     )?;
     let counters = [
@@ -253,6 +268,7 @@ fn read_group(image: GroupImage) -> Result<(GroupId, Group), DecodeError> {
             .unwrap_or_default(),
         protocol: image.protocol.unwrap_or_default(),
         full_name: image.full_name,
+        pending: image.pending.unwrap_or_default(),
     };
     ensure(group.has_one_protocol(), "members use different protocols")?;
     check_versions(&group)?;

@@ -1,5 +1,5 @@
 //! The state machine of a coordinator: consumer groups with their members, assignments and committed offsets,
-//! `jobs` and `services`. The last two are independent of consumer groups, but need the same replication.
+//! `jobs`, `services` and `transactions`. The last three are independent of consumer groups, but need the same replication.
 //!
 //! Partitions move in two steps, so that two members never read one at the same time:
 //!
@@ -34,6 +34,8 @@ mod recovery;
 pub mod services;
 mod settling;
 mod state;
+mod stored;
+pub mod transactions;
 
 #[cfg(test)]
 mod apply_test;

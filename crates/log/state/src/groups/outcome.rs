@@ -5,6 +5,7 @@ use flotilla_types::{ErrorCode, Generation, GroupId, MemberId};
 use super::jobs::JobOutcome;
 use super::kafka::KafkaRejection;
 use super::services::ServiceRejection;
+use super::transactions::{StageRejection, TransactionRejection, TransactionStatus};
 use crate::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 
 /// The outcome of one command. Only `Rejected`, `Stale` and `Unchanged` mean that nothing has changed. The other
@@ -41,6 +42,10 @@ pub enum CoordinatorOutcome {
     Kafka(Result<(), KafkaRejection>),
     /// The outcome of a command for a service.
     Service(Result<(), ServiceRejection>),
+    /// The outcome of a command for transactions, with the status of its transactional id if it has one.
+    Transaction(Result<Option<TransactionStatus>, TransactionRejection>),
+    /// The outcome of a command for a group in a transaction.
+    Participant(Result<(), StageRejection>),
     Rejected(GroupRejection),
 }
 

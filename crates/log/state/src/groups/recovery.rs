@@ -18,6 +18,7 @@ impl CoordinatorState {
         let mut moved = Vec::new();
         for (id, group) in &mut self.groups {
             expel_members(group, recovery);
+            group.pending.recover(&end_of);
             group.offsets.retain(|&partition, committed| {
                 let Some(end) = end_of(partition) else {
                     return false;
@@ -37,6 +38,7 @@ impl CoordinatorState {
         jump(&mut self.joins, recovery);
         self.jobs.recover(recovery);
         self.services.recover(recovery);
+        self.transactions.recover(recovery);
         moved
     }
 }

@@ -7,6 +7,7 @@ use flotilla_types::{GroupId, Timestamp};
 use super::Group;
 use super::jobs::Jobs;
 use super::services::Services;
+use super::transactions::{EndedNumbers, Transactions};
 
 /// The state of a coordinator. All replicas have the same state after the same entries. Initially it is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,6 +18,8 @@ pub struct CoordinatorState {
     pub(super) groups: BTreeMap<GroupId, Group>,
     pub(super) jobs: Jobs,
     pub(super) services: Services,
+    pub(super) transactions: Transactions,
+    pub(super) ended: EndedNumbers,
     /// The time of the last search for unused groups.
     pub(super) swept_at: Option<Timestamp>,
 }
@@ -41,5 +44,9 @@ impl CoordinatorState {
 
     pub fn services(&self) -> &Services {
         &self.services
+    }
+
+    pub fn transactions(&self) -> &Transactions {
+        &self.transactions
     }
 }

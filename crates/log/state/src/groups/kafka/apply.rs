@@ -170,6 +170,7 @@ impl Group {
             return Err(KafkaRejection::GroupFull);
         }
         for commit in commits {
+            self.pending.supersede(commit.partition);
             let committed = commit.offset.map(|offset| CommittedOffset {
                 offset,
                 metadata: commit.metadata.clone(),
@@ -191,6 +192,7 @@ impl Group {
         }
         drop(held);
         self.offsets.retain(|of, _| !partitions.contains(of));
+        self.pending.retain(|of| !partitions.contains(of));
         Ok(())
     }
 }

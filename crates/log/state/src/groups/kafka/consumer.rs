@@ -125,7 +125,7 @@ impl Group {
     }
 
     /// An offset commit can cross the response with a new epoch. It is valid for partitions that the member held before.
-    pub(super) fn allow_consumer_commit(
+    pub(in crate::groups) fn allow_consumer_commit(
         &self,
         claim: &MemberClaim,
         commits: &[KafkaCommit],

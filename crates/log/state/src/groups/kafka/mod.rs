@@ -16,10 +16,11 @@ mod command;
 mod consumer;
 mod member;
 mod refusal;
-mod stored;
 
 #[cfg(test)]
 mod apply_test;
+
+use super::stored;
 
 pub use classic::{Classic, Phase};
 pub use command::{

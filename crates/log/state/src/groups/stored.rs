@@ -1,17 +1,19 @@
-//! Encodes the shared types that are fields of commands and members: `#[cbor(with = "stored")]`.
+//! Encodes the shared types that are fields of commands and images: `#[cbor(with = "stored")]`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use flotilla_types::{Generation, MemberId, Offset, PartitionId};
+use flotilla_types::{Generation, GroupId, MemberId, Offset, PartitionId, ProducerEpoch, ProducerId, Timestamp};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Decoder, Encode, Encoder};
 
 use crate::DecodeError;
 use crate::groups::Subscription;
-use crate::groups::bodies::{PartitionBody, SubscriptionBody, member_id};
+use crate::groups::bodies::{PartitionBody, SubscriptionBody, group_id, member_id};
+use crate::groups::transactions::TransactionalId;
+use crate::transaction::{Marker, TransactionNumber, Verdict};
 
-const WHAT: &str = "group of Kafka clients";
+const WHAT: &str = "state of a coordinator";
 
 pub(super) trait Stored: Sized {
     type Body: Encode<()> + for<'b> Decode<'b, ()>;
@@ -73,6 +75,35 @@ stored_as!(
     SubscriptionBody::new,
     |body| body.read(WHAT)
 );
+stored_as!(GroupId, String, Self::to_string, |body| group_id(WHAT, &body));
+stored_as!(ProducerId, u64, |it| it.get(), |body| Ok(Self::new(body)));
+stored_as!(ProducerEpoch, u16, |it| it.get(), |body| Ok(Self::new(body)));
+stored_as!(TransactionNumber, u64, |it| it.get(), |body| Ok(Self::new(body)));
+stored_as!(Timestamp, i64, |it| it.as_millis(), |body| Ok(Self::from_millis(body)));
+stored_as!(Verdict, bool, |it| *it == Self::Commit, |commits| Ok(if commits { Self::Commit } else { Self::Abort }));
+stored_as!(TransactionalId, String, Self::to_string, |body| {
+    Self::parse(&body).map_err(|_| DecodeError::Contradiction {
+        what: WHAT,
+        contradiction: "invalid transactional id",
+    })
+});
+
+impl Stored for Marker {
+    type Body = (u64, u64, u16, bool);
+
+    fn body(&self) -> Self::Body {
+        (self.number.get(), self.producer.get(), self.epoch.get(), Stored::body(&self.verdict))
+    }
+
+    fn read((number, producer, epoch, verdict): Self::Body) -> Result<Self, DecodeError> {
+        Ok(Self {
+            number: TransactionNumber::new(number),
+            producer: ProducerId::new(producer),
+            epoch: ProducerEpoch::new(epoch),
+            verdict: <Verdict as Stored>::read(verdict)?,
+        })
+    }
+}
 
 impl<T: Stored> Stored for Option<T> {
     type Body = Option<T::Body>;
@@ -95,5 +126,23 @@ impl<T: Stored + Ord> Stored for BTreeSet<T> {
 
     fn read(body: Self::Body) -> Result<Self, DecodeError> {
         body.into_iter().map(T::read).collect()
+    }
+}
+
+impl<K, V> Stored for BTreeMap<K, V>
+where
+    K: Stored + Ord,
+    V: Clone + Encode<()> + for<'b> Decode<'b, ()>,
+{
+    type Body = Vec<(K::Body, V)>;
+
+    fn body(&self) -> Self::Body {
+        let entries = self.iter();
+        entries.map(|(key, value)| (K::body(key), value.clone())).collect()
+    }
+
+    fn read(body: Self::Body) -> Result<Self, DecodeError> {
+        let entries = body.into_iter();
+        entries.map(|(key, value)| K::read(key).map(|key| (key, value))).collect()
     }
 }

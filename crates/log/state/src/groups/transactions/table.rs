@@ -1,0 +1,118 @@
+//! All transactional ids of a coordinator, with functions to read them.
+
+use std::collections::BTreeMap;
+
+use flotilla_types::Timestamp;
+use minicbor::{Decode, Encode};
+
+use super::transactional::RETIRED;
+use super::{TransactionPhase, Transactional, TransactionalId};
+use crate::DecodeError;
+use crate::groups::image::{COUNT_MAX, ensure};
+use crate::groups::stored;
+use crate::recovery::jump;
+use crate::transaction::{TransactionNumber, Verdict};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Transactions {
+    /// The number of transactions so far.
+    pub(super) count: u64,
+    pub(super) ids: BTreeMap<TransactionalId, Transactional>,
+    /// The transactions that are open or ending. It follows from `ids`.
+    pub(super) unfinished: BTreeMap<TransactionNumber, TransactionalId>,
+    /// The sum of their participants.
+    pub(super) participants: usize,
+}
+
+#[derive(Default, Encode, Decode)]
+pub(in crate::groups) struct TransactionsImage {
+    #[n(0)]
+    count: u64,
+    #[cbor(n(1), with = "stored")]
+    ids: BTreeMap<TransactionalId, Transactional>,
+}
+
+impl Transactions {
+    pub fn get(&self, id: &TransactionalId) -> Option<&Transactional> {
+        self.ids.get(id)
+    }
+
+    /// By id.
+    pub fn all(&self) -> impl ExactSizeIterator<Item = (&TransactionalId, &Transactional)> {
+        self.ids.iter()
+    }
+
+    /// The ids with a transaction that is open or ending.
+    pub fn unfinished(&self) -> impl Iterator<Item = (&TransactionalId, &Transactional)> {
+        let ids = self.unfinished.values();
+        ids.filter_map(|id| self.ids.get_key_value(id))
+    }
+
+    /// The verdict for a participant that still waits for one. `None` while the transaction is open.
+    ///
+    /// All participants of a finished transaction have its marker. If one of them waits nevertheless, it has received a
+    /// late message or has lost the marker in a recovery.
+    pub fn verdict_of(&self, number: TransactionNumber) -> Option<Verdict> {
+        if let Some(known) = self.unfinished.get(&number).and_then(|id| self.get(id)) {
+            return match &known.phase {
+                TransactionPhase::Ending(_, marker) => Some(marker.verdict),
+                TransactionPhase::Idle | TransactionPhase::Open(_) => None,
+            };
+        }
+        let mut ended = self.ids.values().filter_map(|known| known.last);
+        let last = ended.find(|last| last.number == Some(number));
+        Some(last.map_or(Verdict::Abort, |last| last.verdict))
+    }
+
+    /// Whether an id without a transaction was last used before this time.
+    pub fn has_idle(&self, before: Timestamp) -> bool {
+        self.ids.values().any(|known| is_idle(known, before))
+    }
+
+    /// Aborts open transactions, whose records may be lost. Fences all producers, because later epochs may have been
+    /// given out. The next `Init` brings a new producer id.
+    pub(in crate::groups) fn recover(&mut self, recovery: u32) {
+        jump(&mut self.count, recovery);
+        for known in self.ids.values_mut() {
+            known.end(Verdict::Abort, RETIRED);
+            known.producer.epoch = RETIRED;
+            known.previous = None;
+        }
+    }
+}
+
+pub(super) fn is_idle(known: &Transactional, before: Timestamp) -> bool {
+    known.phase == TransactionPhase::Idle && known.active_at < before
+}
+
+impl TransactionsImage {
+    /// `None` if there has never been a transactional id, as before format level 2.
+    pub(in crate::groups) fn new(transactions: &Transactions) -> Option<Self> {
+        (*transactions != Transactions::default()).then(|| Self {
+            count: transactions.count,
+            ids: transactions.ids.clone(),
+        })
+    }
+
+    pub(in crate::groups) fn read(self) -> Result<Transactions, DecodeError> {
+        ensure(self.count <= COUNT_MAX, "a counter is out of range")?;
+        let (mut unfinished, mut participants) = (BTreeMap::new(), 0);
+        for (id, known) in &self.ids {
+            let Some(transaction) = known.transaction() else {
+                continue;
+            };
+            let number = transaction.number;
+            ensure(
+                number.count() <= self.count && unfinished.insert(number, id.clone()).is_none(),
+                "the number of a transaction is invalid",
+            )?;
+            participants += transaction.participants.count();
+        }
+        Ok(Transactions {
+            count: self.count,
+            ids: self.ids,
+            unfinished,
+            participants,
+        })
+    }
+}
