@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use crate::api::cluster::{NodeReporter, confirmed_metadata_leader};
-use crate::api::{Api, services};
+use crate::api::{Api, services, transactions};
 use crate::controllers::{
     audit_writer, clocks, compaction, coordinators, format_level, joining, kafka_address,
     leader_balance, metadata_members, moves, reconcile, retention, upkeep, zone,
@@ -78,6 +78,7 @@ impl Broker {
         tasks.spawn(format_level::run(node.clone()));
         tasks.spawn(kafka_address::run(node.clone()));
         tasks.spawn(coordinators::run(node.clone(), api.sessions.clone()));
+        tasks.spawn(transactions::maintain(api.transactions.clone()));
         tasks.spawn(services::run_checks(api.registry.clone()));
         tasks.spawn(services::run_failover(api.registry.clone()));
         tasks.spawn(services::store_traffic(api.messaging.clone()));

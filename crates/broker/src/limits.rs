@@ -47,6 +47,11 @@ pub(crate) const KAFKA_BATCHES_IN_FLIGHT_MAX: usize = 4_096;
 /// Maximum time that a fetch request can wait for records, in milliseconds.
 pub(crate) const FETCH_WAIT_MS_MAX: u32 = 60_000;
 
+/// Maximum timeout of a transaction, in milliseconds.
+pub(crate) const TRANSACTION_TIMEOUT_MS_MAX: u32 = 15 * 60 * 1_000;
+/// Time without use after which a transactional id is forgotten, in milliseconds.
+pub(crate) const TRANSACTIONAL_ID_EXPIRY_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+
 /// Maximum number of assignment strategies of a member of a group with Kafka's classic protocol.
 pub(crate) const GROUP_PROTOCOLS_MAX: usize = 16;
 /// Maximum length of the group id of a Kafka client that is stored, in bytes. A longer one works, but is listed in a shortened form.

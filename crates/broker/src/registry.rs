@@ -5,9 +5,15 @@
 use flotilla_protocol::ProduceRoute;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::kafka_groups_server::{KafkaGroups, KafkaGroupsServer};
+use flotilla_protocol::internal::v1::kafka_transactions_server::{
+    KafkaTransactions, KafkaTransactionsServer,
+};
 use flotilla_protocol::internal::v1::metadata_link_server::{MetadataLink, MetadataLinkServer};
 use flotilla_protocol::internal::v1::quota_link_server::{QuotaLink, QuotaLinkServer};
 use flotilla_protocol::internal::v1::schedule_link_server::{ScheduleLink, ScheduleLinkServer};
+use flotilla_protocol::internal::v1::transaction_link_server::{
+    TransactionLink, TransactionLinkServer,
+};
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::access_server::{Access, AccessServer};
@@ -56,6 +62,7 @@ use crate::api::schemas::SchemaService;
 use crate::api::services::{MessageService, RegistryService};
 use crate::api::subscriptions::SubscriptionService;
 use crate::api::topics::TopicService;
+use crate::api::transactions::TransactionService;
 use crate::core::call::Dispatcher;
 
 /// Who can reach a service.
@@ -302,6 +309,24 @@ services! {
         fn commit(internal::KafkaCommitRequest) -> internal::KafkaOutcome;
         fn delete_offsets(internal::DeleteOffsetsRequest) -> internal::KafkaOutcome;
         fn describe(internal::DescribeKafkaGroupRequest) -> internal::KafkaGroup;
+    }
+
+    KafkaTransactions in KafkaTransactionsServer for Interfaces, TransactionService = |api| api.transactions.clone() => {
+        fn check_support(internal::CheckSupportRequest) -> internal::CheckSupportResponse;
+        fn init(internal::InitTransactionsRequest) -> internal::InitTransactionsResponse;
+        fn enlist(internal::EnlistRequest) -> internal::EnlistResponse;
+        fn add_offsets(internal::AddOffsetsRequest) -> internal::AddOffsetsResponse;
+        fn end(internal::EndTransactionRequest) -> internal::EndTransactionResponse;
+        fn abort(internal::AbortTransactionRequest) -> internal::AbortTransactionResponse;
+        fn describe(internal::DescribeTransactionRequest) -> internal::DescribeTransactionResponse;
+        fn list(internal::ListTransactionsRequest) -> internal::ListTransactionsResponse;
+        fn list_pending_offsets(internal::ListPendingOffsetsRequest) -> internal::ListPendingOffsetsResponse;
+    }
+
+    TransactionLink in TransactionLinkServer for Nodes, TransactionService = |api| api.transactions.clone() => {
+        fn stage_offsets(internal::StageOffsetsRequest) -> internal::AddOffsetsResponse;
+        fn mark_group(internal::MarkGroupRequest) -> internal::MarkGroupResponse;
+        fn get_verdict(internal::GetVerdictRequest) -> internal::GetVerdictResponse;
     }
 
     MetadataLink in MetadataLinkServer for Nodes, MetadataLinkService = |api| MetadataLinkService::new(api.node.clone()) => {

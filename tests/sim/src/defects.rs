@@ -74,6 +74,10 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::ForgetProducers | Defect::AppendDuplicates => &["duplicate", "idempotent-producer"],
         Defect::ForgetMessageIds => &["message-id"],
         Defect::ForgetOwners | Defect::IgnoreFence => &["guarded-write"],
+        Defect::EndAnyTransaction | Defect::FinishBeforeMarkers => {
+            &["aborted-read", "lost-write", "torn-transaction"]
+        }
+        Defect::CommitAbortedOffsets => &["committed-offset", "torn-transaction"],
         Defect::ForgetOffsets => &["committed-offset"],
         Defect::ForgetTokens | Defect::ReuseToken => &["fencing-token"],
         Defect::ServeRejected | Defect::TakeAnyOffset => {

@@ -61,6 +61,12 @@ defects! {
     SealUncommitted = "seal-uncommitted",
     /// A member can commit offsets of a partition that has been reassigned.
     CommitUnfenced = "commit-unfenced",
+    /// A late request ends the next transaction of its producer.
+    EndAnyTransaction = "end-any-transaction",
+    /// A marker that could not be stored is not sent again.
+    FinishBeforeMarkers = "finish-before-markers",
+    /// An abort commits the offsets of its transaction.
+    CommitAbortedOffsets = "commit-aborted-offsets",
     /// The next owner of a job gets the same token as the previous one.
     ReuseToken = "reuse-token",
     /// An owner can still append after a later owner has fenced it.

@@ -1,13 +1,14 @@
 //! The gRPC services. Each owns its state, and its constructor names the other services that it needs.
 //!
 //! The request type of each call implements [`Call`](crate::core::call::Call), which declares its access rule, its audit entry
-//! and its route. `sessions`, `stored_work` and `work` are not services: several services share them.
+//! and its route. `kafka_messages`, `sessions`, `stored_work` and `work` are not services: several services share them.
 
 pub(crate) mod access;
 pub(crate) mod cluster;
 pub(crate) mod connectors;
 pub(crate) mod groups;
 pub(crate) mod jobs;
+pub(crate) mod kafka_messages;
 pub(crate) mod manifests;
 pub(crate) mod metadata;
 pub(crate) mod owners;
@@ -22,6 +23,7 @@ pub(crate) mod sessions;
 pub(crate) mod stored_work;
 pub(crate) mod subscriptions;
 pub(crate) mod topics;
+pub(crate) mod transactions;
 pub(crate) mod work;
 
 use std::sync::Arc;
@@ -34,6 +36,7 @@ use self::records::ProduceService;
 use self::scheduled::ScheduledService;
 use self::services::{MessageService, RegistryService};
 use self::sessions::Sessions;
+use self::transactions::TransactionService;
 use crate::core::node::Node;
 
 /// The services whose state all ports of a node share.
@@ -48,11 +51,14 @@ pub(crate) struct Api {
     pub(crate) produce: ProduceService,
     pub(crate) registry: Arc<RegistryService>,
     pub(crate) scheduled: Arc<ScheduledService>,
+    pub(crate) transactions: Arc<TransactionService>,
 }
 
 impl Api {
     pub(crate) fn new(node: Arc<Node>) -> Self {
         let sessions = Arc::new(Sessions::default());
+        let metadata = Arc::new(MetadataService::new(node.clone()));
+        let transactions = TransactionService::new(node.clone(), metadata.clone());
         let produce = ProduceService::new(node.clone());
         let groups = Arc::new(GroupService::new(node.clone(), sessions.clone()));
         let jobs = Arc::new(JobService::new(node.clone(), sessions.clone()));
@@ -66,15 +72,16 @@ impl Api {
         let scheduled = ScheduledService::new(node.clone(), jobs.clone(), produce.clone());
         Self {
             cluster: Arc::new(ClusterService::new(node.clone())),
-            metadata: Arc::new(MetadataService::new(node.clone())),
             messaging: Arc::new(messaging),
             scheduled: Arc::new(scheduled),
             node,
             sessions,
             groups,
             jobs,
+            metadata,
             produce,
             registry,
+            transactions,
         }
     }
 }

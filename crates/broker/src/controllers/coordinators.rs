@@ -366,7 +366,10 @@ fn deleted_topics(state: &CoordinatorState, metadata: &MetadataState) -> BTreeSe
             let held = member.held.keys().chain(member.revoked.keys());
             held.chain(&member.awaited)
         });
-        committed.chain(assigned).map(|partition| partition.topic)
+        let partitions = committed.chain(assigned).copied();
+        partitions
+            .chain(group.unstable_partitions())
+            .map(|partition| partition.topic)
     });
     let topics: BTreeSet<TopicId> = topics.collect();
     topics

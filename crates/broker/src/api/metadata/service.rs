@@ -8,7 +8,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Leadership;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataState, NodeDuty, Partition, Topic};
-use flotilla_types::{ErrorCode, LeaderEpoch, RaftGroupId, TopicName};
+use flotilla_types::{ErrorCode, LeaderEpoch, ProducerId, RaftGroupId, TopicName};
 
 use super::producer_ids::ProducerIds;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
@@ -33,6 +33,11 @@ impl MetadataService {
             node,
             producer_ids: ProducerIds::default(),
         }
+    }
+
+    /// Returns an id that was never used before.
+    pub(crate) async fn next_producer_id(&self) -> Result<ProducerId, ApiError> {
+        Box::pin(self.producer_ids.next(&self.node)).await
     }
 
     async fn topics(
@@ -134,7 +139,7 @@ impl LocalCall for v1::AllocateProducerIdRequest {
         _: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
-        let id = service.producer_ids.next(&service.node).await?;
+        let id = service.next_producer_id().await?;
         Ok(v1::AllocateProducerIdResponse {
             producer_id: id.get(),
             // A new id has no earlier instance to fence.

@@ -8,7 +8,7 @@ use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_raft::Coordinator;
-use flotilla_state::metadata::{MetadataCommand, Partition};
+use flotilla_state::metadata::{MetadataCommand, MetadataState, Partition};
 use flotilla_types::{ErrorCode, GroupId, JobName, NameError, ServiceType};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
@@ -29,6 +29,11 @@ pub(crate) trait Coordinated: Clone + Display + Send + Sync + 'static {
     fn name(&self) -> &str;
 
     fn client(channel: Channel) -> Self::Client;
+
+    /// `None` if there are no coordinators yet.
+    fn coordinator_in<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {
+        metadata.coordinator_of(self.name())
+    }
 
     /// The object as it is named in error messages.
     fn described(&self) -> String {
@@ -94,7 +99,7 @@ pub(crate) fn coordinator_of<'a, C: Coordinated>(
     deadline: Instant,
 ) -> BoxFuture<'a, Result<Partition, ApiError>> {
     Box::pin(async move {
-        if let Some(placed) = node.state().coordinator_of(subject.name()) {
+        if let Some(placed) = subject.coordinator_in(&node.state()) {
             return Ok(placed.clone());
         }
         let command = MetadataCommand::CreateCoordinators {
@@ -109,7 +114,7 @@ pub(crate) fn coordinator_of<'a, C: Coordinated>(
             proposed => proposed?,
         };
         node.wait_for_version(proposed.version, deadline).await?;
-        let placed = node.state().coordinator_of(subject.name()).cloned();
+        let placed = subject.coordinator_in(&node.state()).cloned();
         placed.ok_or_else(|| no_leader(subject))
     })
 }

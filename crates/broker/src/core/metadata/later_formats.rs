@@ -14,7 +14,7 @@ use crate::core::node::Node;
 
 /// The format level of the features that do not name their own.
 const LEVEL: FormatLevel = FormatLevel::new(1);
-/// From this format level on, owners are stored, and rules can name connectors and secrets.
+/// From this format level on, owners are stored, and rules can name connectors, secrets and transactional ids.
 pub(crate) const OWNERS_LEVEL: FormatLevel = FormatLevel::new(2);
 /// From this format level on, subscriptions can have the later keys, and their messages have unique ids.
 pub(crate) const PUSH_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(2);

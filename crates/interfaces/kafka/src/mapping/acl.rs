@@ -8,6 +8,7 @@ const ANY: i8 = 1;
 const TOPIC: i8 = 2;
 const GROUP: i8 = 3;
 const CLUSTER: i8 = 4;
+const TRANSACTIONAL_ID: i8 = 5;
 const CLUSTER_NAME: &str = "kafka-cluster";
 /// Pattern types. A filter with `MATCH` finds all ACLs that apply to a name.
 const MATCH: i8 = 2;
@@ -44,6 +45,7 @@ impl Acl {
         let (resource_type, name) = match resource.split_once(':') {
             Some(("topic", name)) => (TOPIC, name.to_owned()),
             Some(("group", name)) => (GROUP, unescape(name)),
+            Some(("transaction", name)) => (TRANSACTIONAL_ID, unescape(name)),
             None if resource == "cluster" => (CLUSTER, CLUSTER_NAME.to_owned()),
             _ => return None,
         };
@@ -75,15 +77,20 @@ impl Acl {
         let is_plain = !name.is_empty() && escape(name) == name;
         let pattern = match self.pattern_type {
             LITERAL if is_plain || name == "*" => name.to_owned(),
-            LITERAL if self.resource_type == GROUP && !name.is_empty() => stored_id(name),
+            LITERAL
+                if matches!(self.resource_type, GROUP | TRANSACTIONAL_ID) && !name.is_empty() =>
+            {
+                stored_id(name)
+            }
             PREFIXED if is_plain => format!("{name}*"),
             _ => return Err("the resource must be *, or a name or prefix of A-Z a-z 0-9 . _ -"),
         };
         match self.resource_type {
             TOPIC => Ok(format!("{principal} {action} topic:{pattern}")),
             GROUP => Ok(format!("{principal} {action} group:{pattern}")),
+            TRANSACTIONAL_ID => Ok(format!("{principal} {action} transaction:{pattern}")),
             CLUSTER => Ok(format!("{principal} {action} cluster")),
-            _ => Err("the resource must be a topic, a group or the cluster"),
+            _ => Err("the resource must be a topic, a group, a transactional id or the cluster"),
         }
     }
 
@@ -137,6 +144,7 @@ mod tests {
             "key:billing consume topic:orders",
             "key:* publish topic:orders.*",
             "token:shop all group:shop_3Abilling.escaped",
+            "key:billing publish transaction:billing-*",
             "* describe topic:*",
             "anonymous describe cluster",
         ] {

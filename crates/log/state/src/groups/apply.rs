@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_types::{Defect, Generation, GroupId, MemberId, PartitionId, Timestamp, TopicId};
 
 use super::kafka::GroupProtocol;
+use super::transactions::apply_participant;
 use super::{
     CommitRejection, CommittedOffset, CoordinatorCommand, CoordinatorOutcome, CoordinatorState,
     Group, GroupRejection, Member, OffsetCommit, Subscription,
@@ -110,9 +111,12 @@ impl CoordinatorState {
                 let applied = self.apply_kafka(group, command, self.not_before_sweep(*now));
                 Ok(CoordinatorOutcome::Kafka(applied))
             }
-            CoordinatorCommand::Transaction(command, now) => Ok(CoordinatorOutcome::Transaction(self.transactions.apply(command, *now))),
+            CoordinatorCommand::Transaction(command, now) => Ok(CoordinatorOutcome::Transaction(
+                self.transactions.apply(command, *now),
+            )),
             CoordinatorCommand::Participant(command, now) => {
-                let applied = self.apply_participant(command, self.not_before_sweep(*now));
+                let now = self.not_before_sweep(*now);
+                let applied = apply_participant(self, command, now);
                 Ok(CoordinatorOutcome::Participant(applied))
             }
         };
@@ -273,7 +277,10 @@ impl CoordinatorState {
         let idle_since = now.minus_millis(idle_ms);
         let before = self.groups.len();
         self.groups.retain(|id, group| {
-            !group.members.is_empty() || !group.pending.is_empty() || group.active_at > idle_since || kept.contains(id)
+            !group.members.is_empty()
+                || !group.pending.is_empty()
+                || group.active_at > idle_since
+                || kept.contains(id)
         });
         let count = before - self.groups.len();
         CoordinatorOutcome::GroupsExpired { count }
@@ -372,7 +379,8 @@ impl Group {
             results.push(if is_stale && !Defect::CommitUnfenced.is_planted() {
                 Err(CommitRejection::StaleGeneration { generation })
             } else {
-                store(&mut self.offsets, commit, now).inspect(|()| self.pending.supersede(commit.partition))
+                store(&mut self.offsets, commit, now)
+                    .inspect(|()| self.pending.supersede(commit.partition))
             });
         }
         if results.iter().any(Result::is_ok) {

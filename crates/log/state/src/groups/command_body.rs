@@ -271,8 +271,12 @@ impl CommandBody {
                 command,
                 now,
             } => Self::Service(service.to_string(), command, now.as_millis()),
-            CoordinatorCommand::Transaction(command, now) => Self::Transaction(command, now.as_millis()),
-            CoordinatorCommand::Participant(command, now) => Self::Participant(command, now.as_millis()),
+            CoordinatorCommand::Transaction(command, now) => {
+                Self::Transaction(command, now.as_millis())
+            }
+            CoordinatorCommand::Participant(command, now) => {
+                Self::Participant(command, now.as_millis())
+            }
             CoordinatorCommand::Job(command) => Self::Job(JobCommandBody::from_command(command)),
             CoordinatorCommand::Settle {
                 group,
@@ -403,8 +407,12 @@ impl CommandBody {
                 command,
                 now: Timestamp::from_millis(now_ms),
             },
-            Self::Transaction(command, now_ms) => CoordinatorCommand::Transaction(command, Timestamp::from_millis(now_ms)),
-            Self::Participant(command, now_ms) => CoordinatorCommand::Participant(command, Timestamp::from_millis(now_ms)),
+            Self::Transaction(command, now_ms) => {
+                CoordinatorCommand::Transaction(command, Timestamp::from_millis(now_ms))
+            }
+            Self::Participant(command, now_ms) => {
+                CoordinatorCommand::Participant(command, Timestamp::from_millis(now_ms))
+            }
             Self::Job(command) => CoordinatorCommand::Job(command.into_command(WHAT)?),
             Self::Settle {
                 group,

@@ -49,7 +49,9 @@ impl Group {
         for (id, member) in &mut self.members {
             let target = targets.get(id).unwrap_or(&nothing);
             let mut aimed = share_for_target(member, target, &taken, generation);
-            aimed.held.retain(|partition, _| taken.contains(partition) || !withholds(*partition));
+            aimed
+                .held
+                .retain(|partition, _| taken.contains(partition) || !withholds(*partition));
             is_changed |= aimed.awaited != member.awaited;
             if aimed.held != member.held || aimed.revoked != member.revoked {
                 is_changed = true;
@@ -149,7 +151,11 @@ impl Group {
 
 /// Whether no member may receive the partition, because a transaction may still commit an offset of it. Kafka's clients
 /// wait by themselves.
-fn waits_for_verdict(protocol: &GroupProtocol, pending: &PendingOffsets, partition: PartitionId) -> bool {
+fn waits_for_verdict(
+    protocol: &GroupProtocol,
+    pending: &PendingOffsets,
+    partition: PartitionId,
+) -> bool {
     *protocol == GroupProtocol::Flotilla && pending.has(partition)
 }
 

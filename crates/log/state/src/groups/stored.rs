@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use flotilla_types::{Generation, GroupId, MemberId, Offset, PartitionId, ProducerEpoch, ProducerId, Timestamp};
+use flotilla_types::{
+    Generation, GroupId, MemberId, Offset, PartitionId, ProducerEpoch, ProducerId, Timestamp,
+};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Decoder, Encode, Encoder};
 
@@ -75,12 +77,22 @@ stored_as!(
     SubscriptionBody::new,
     |body| body.read(WHAT)
 );
-stored_as!(GroupId, String, Self::to_string, |body| group_id(WHAT, &body));
+stored_as!(GroupId, String, Self::to_string, |body| group_id(
+    WHAT, &body
+));
 stored_as!(ProducerId, u64, |it| it.get(), |body| Ok(Self::new(body)));
-stored_as!(ProducerEpoch, u16, |it| it.get(), |body| Ok(Self::new(body)));
-stored_as!(TransactionNumber, u64, |it| it.get(), |body| Ok(Self::new(body)));
-stored_as!(Timestamp, i64, |it| it.as_millis(), |body| Ok(Self::from_millis(body)));
-stored_as!(Verdict, bool, |it| *it == Self::Commit, |commits| Ok(if commits { Self::Commit } else { Self::Abort }));
+stored_as!(ProducerEpoch, u16, |it| it.get(), |body| Ok(Self::new(
+    body
+)));
+stored_as!(TransactionNumber, u64, |it| it.get(), |body| Ok(Self::new(
+    body
+)));
+stored_as!(Timestamp, i64, |it| it.as_millis(), |body| Ok(
+    Self::from_millis(body)
+));
+stored_as!(Verdict, bool, |it| *it == Self::Commit, |commits| Ok(
+    if commits { Self::Commit } else { Self::Abort }
+));
 stored_as!(TransactionalId, String, Self::to_string, |body| {
     Self::parse(&body).map_err(|_| DecodeError::Contradiction {
         what: WHAT,
@@ -92,7 +104,12 @@ impl Stored for Marker {
     type Body = (u64, u64, u16, bool);
 
     fn body(&self) -> Self::Body {
-        (self.number.get(), self.producer.get(), self.epoch.get(), Stored::body(&self.verdict))
+        (
+            self.number.get(),
+            self.producer.get(),
+            self.epoch.get(),
+            Stored::body(&self.verdict),
+        )
     }
 
     fn read((number, producer, epoch, verdict): Self::Body) -> Result<Self, DecodeError> {
@@ -138,11 +155,15 @@ where
 
     fn body(&self) -> Self::Body {
         let entries = self.iter();
-        entries.map(|(key, value)| (K::body(key), value.clone())).collect()
+        entries
+            .map(|(key, value)| (K::body(key), value.clone()))
+            .collect()
     }
 
     fn read(body: Self::Body) -> Result<Self, DecodeError> {
         let entries = body.into_iter();
-        entries.map(|(key, value)| K::read(key).map(|key| (key, value))).collect()
+        entries
+            .map(|(key, value)| K::read(key).map(|key| (key, value)))
+            .collect()
     }
 }

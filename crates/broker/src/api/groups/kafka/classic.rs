@@ -9,7 +9,7 @@ use flotilla_types::limits::NAME_BYTES_MAX;
 use flotilla_types::{MemberId, TopicName};
 
 use super::led_group::{KafkaCallError, LedGroup};
-use super::messages::{read_applicant, read_claim, read_partitions};
+use crate::api::kafka_messages::{read_applicant, read_claim, read_partitions};
 use crate::limits::GROUP_PROTOCOLS_MAX;
 
 impl LedGroup<'_> {

@@ -6,10 +6,10 @@ use flotilla_state::groups::kafka::{Assignor, KafkaCommand, KafkaRejection, Memb
 use flotilla_types::{Generation, TopicName};
 
 use super::led_group::{KafkaCallError, LedGroup};
-use super::messages::{partition_messages, read_applicant, read_claim, read_partitions};
 use crate::api::groups::pattern_rights::note_caller;
 use crate::api::groups::patterns::matcher;
 use crate::api::groups::rebalance;
+use crate::api::kafka_messages::{partition_messages, read_applicant, read_claim, read_partitions};
 use crate::core::compute::compute;
 use crate::core::errors;
 use crate::core::origin::Origin;

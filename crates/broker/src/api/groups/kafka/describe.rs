@@ -9,8 +9,8 @@ use flotilla_state::metadata::MetadataState;
 use flotilla_types::{GroupId, MemberId};
 
 use super::led_group::{KafkaCallError, LedGroup};
-use super::messages::partition_messages;
 use crate::api::groups::messages::subscription_message;
+use crate::api::kafka_messages::partition_messages;
 
 impl LedGroup<'_> {
     #[expect(

@@ -5,7 +5,6 @@ mod classic;
 mod consumer;
 mod describe;
 mod led_group;
-mod messages;
 mod offsets;
 mod service;
 

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_state::groups::kafka::{KafkaCommand, KafkaCommit, KafkaRejection};
 use flotilla_state::groups::{Member, Subscription};
-use flotilla_types::{Offset, PartitionId, PartitionIndex, TopicId};
+use flotilla_types::TopicId;
 
 use super::led_group::{DETAILS_LEVEL, KafkaCallError, LedGroup};
-use super::messages::{read_claim, read_partitions};
+use crate::api::kafka_messages::{read_claim, read_commit, read_partitions};
 use crate::core::errors;
 
 impl LedGroup<'_> {
@@ -24,13 +24,8 @@ impl LedGroup<'_> {
         let member = claim.as_ref().map(|claim| claim.member.clone());
         let keeps_epochs = self.node.state().format_level() >= DETAILS_LEVEL;
         let commits = request.offsets.into_iter().map(|commit| KafkaCommit {
-            partition: PartitionId {
-                topic: TopicId::new(commit.topic_id),
-                index: PartitionIndex::new(commit.partition),
-            },
-            offset: commit.offset.map(Offset::new),
-            metadata: commit.metadata,
             leader_epoch: commit.leader_epoch.filter(|_| keeps_epochs),
+            ..read_commit(commit)
         });
         let commits = commits.collect();
         self.propose(KafkaCommand::Commit { claim, commits })

@@ -13,8 +13,8 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::led_group::{KafkaCallError, LedGroup};
-use super::messages::refusal_message;
 use crate::api::groups::GroupService;
+use crate::api::kafka_messages::{commit_change, refusal_message};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
 use crate::core::coordinators::Coordinated;
@@ -224,18 +224,4 @@ impl fmt::Display for KafkaGroupId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
-}
-
-fn commit_change(commit: &internal::KafkaCommitRequest) -> Option<Change> {
-    let claim = commit.claim.as_ref();
-    let offsets = commit.offsets.iter().filter_map(|one| {
-        let partition = format!("topic id {}/{}", one.topic_id, one.partition);
-        Some((partition, one.offset?))
-    });
-    claim
-        .is_none_or(|claim| claim.member_id.is_empty())
-        .then(|| {
-            let change = Change::new("CommitOffsets", Resource::Group(&commit.group_id));
-            change.with_all(offsets).routine()
-        })
 }

@@ -71,7 +71,6 @@ impl Transactions {
         known.active_at = now;
         Ok(Some(TransactionStatus {
             producer: known.producer,
-            timeout_ms: known.timeout_ms,
             number: known.transaction().map(|transaction| transaction.number),
         }))
     }

@@ -26,7 +26,7 @@ mod apply_test;
 mod model_test;
 
 pub use command::{Decision, ParticipantCommand, ParticipantStep, TransactionCommand};
-pub(super) use offsets::{EndedNumbers, PendingOffsets};
+pub(super) use offsets::{EndedNumbers, PendingOffsets, apply_participant};
 pub use outcome::{StageRejection, TransactionRejection, TransactionStatus};
 pub use table::Transactions;
 pub(super) use table::TransactionsImage;

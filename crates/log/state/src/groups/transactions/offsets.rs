@@ -29,6 +29,8 @@ struct PendingOffset {
     offset: Offset,
     #[n(3)]
     metadata: String,
+    #[n(4)]
+    leader_epoch: Option<u32>,
 }
 
 /// The latest marker that a coordinator has received from each producer. Offsets that arrive after it are refused.
@@ -39,67 +41,66 @@ pub(in crate::groups) struct EndedNumbers {
     producers: BTreeMap<ProducerId, (u64, i64)>,
 }
 
-impl CoordinatorState {
-    pub(in crate::groups) fn apply_participant(
-        &mut self,
-        command: &ParticipantCommand,
-        now: Timestamp,
-    ) -> Result<(), StageRejection> {
-        match &command.step {
-            ParticipantStep::Stage { .. } if self.ended.has(command.producer, command.number) => {
-                Err(StageRejection::Ended)
+pub(in crate::groups) fn apply_participant(
+    state: &mut CoordinatorState,
+    command: &ParticipantCommand,
+    now: Timestamp,
+) -> Result<(), StageRejection> {
+    match &command.step {
+        ParticipantStep::Stage { .. } if state.ended.has(command.producer, command.number) => {
+            Err(StageRejection::Ended)
+        }
+        ParticipantStep::Stage { claim, commits } => {
+            stage(state, command, claim.as_ref(), commits, now).map_err(StageRejection::Group)
+        }
+        ParticipantStep::Mark(verdict) => {
+            state.ended.note(command.producer, command.number, now);
+            if let Some(group) = state.groups.get_mut(&command.group) {
+                group.mark(command.number, *verdict, now);
             }
-            ParticipantStep::Stage { claim, commits } => self
-                .stage(command, claim.as_ref(), commits, now)
-                .map_err(StageRejection::Group),
-            ParticipantStep::Mark(verdict) => {
-                self.ended.note(command.producer, command.number, now);
-                if let Some(group) = self.groups.get_mut(&command.group) {
-                    group.mark(command.number, *verdict, now);
-                }
-                Ok(())
-            }
+            Ok(())
         }
     }
+}
 
-    fn stage(
-        &mut self,
-        command: &ParticipantCommand,
-        claim: Option<&MemberClaim>,
-        commits: &[KafkaCommit],
-        now: Timestamp,
-    ) -> Result<(), KafkaRejection> {
-        let known = self.groups.get(&command.group);
-        if let Some(claim) = claim {
-            let group = known.ok_or(KafkaRejection::IllegalGeneration)?;
-            group.allow_staging(claim, commits)?;
-        }
-        // A commit cannot be refused later, so its offsets must have room now.
-        let stored = known.map_or(0, |group| group.offsets.len() + group.pending.count());
-        if stored + commits.len() > GROUP_OFFSETS_MAX
-            || self.check_group_limit(&command.group).is_err()
-        {
-            return Err(KafkaRejection::GroupFull);
-        }
-        let group = self.groups.entry(command.group.clone());
-        let group = group.or_insert_with(|| Group::new(now));
-        group.active_at = now;
-        for commit in commits {
-            let Some(offset) = commit.offset else {
-                continue;
-            };
-            let pending = group.pending.partitions.entry(commit.partition);
-            let pending = pending.or_default();
-            pending.retain(|earlier| earlier.number != command.number);
-            pending.push(PendingOffset {
-                number: command.number,
-                producer: command.producer,
-                offset,
-                metadata: commit.metadata.clone(),
-            });
-        }
-        Ok(())
+fn stage(
+    state: &mut CoordinatorState,
+    command: &ParticipantCommand,
+    claim: Option<&MemberClaim>,
+    commits: &[KafkaCommit],
+    now: Timestamp,
+) -> Result<(), KafkaRejection> {
+    let known = state.groups.get(&command.group);
+    if let Some(claim) = claim {
+        let group = known.ok_or(KafkaRejection::IllegalGeneration)?;
+        group.allow_staging(claim, commits)?;
     }
+    // A commit cannot be refused later, so its offsets must have room now.
+    let stored = known.map_or(0, |group| group.offsets.len() + group.pending.count());
+    if stored + commits.len() > GROUP_OFFSETS_MAX
+        || state.check_group_limit(&command.group).is_err()
+    {
+        return Err(KafkaRejection::GroupFull);
+    }
+    let group = state.groups.entry(command.group.clone());
+    let group = group.or_insert_with(|| Group::new(now));
+    group.active_at = now;
+    for commit in commits {
+        let Some(offset) = commit.offset else {
+            continue;
+        };
+        let pending = group.pending.partitions.entry(commit.partition);
+        let pending = pending.or_default();
+        pending.retain(|earlier| earlier.number != command.number);
+        pending.push(PendingOffset {
+            number: command.number,
+            producer: command.producer,
+            offset,
+            metadata: commit.metadata.clone(),
+            leader_epoch: commit.leader_epoch,
+        });
+    }
+    Ok(())
 }
 
 impl Group {
@@ -157,6 +158,7 @@ impl Group {
                     offset: marked.offset,
                     metadata: marked.metadata,
                     committed_at: now,
+                    leader_epoch: marked.leader_epoch,
                 };
                 self.offsets.insert(*partition, committed);
             }

@@ -8,7 +8,6 @@ use crate::transaction::TransactionNumber;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionStatus {
     pub producer: Producer,
-    pub timeout_ms: u32,
     /// The transaction that is open or ending.
     pub number: Option<TransactionNumber>,
 }

@@ -77,6 +77,10 @@ impl Transactions {
             known.end(Verdict::Abort, RETIRED);
             known.producer.epoch = RETIRED;
             known.previous = None;
+            // A request to commit may be meant for a later transaction than the last one that is known.
+            if let Some(last) = &mut known.last {
+                last.is_imposed = true;
+            }
         }
     }
 }

@@ -1,20 +1,24 @@
-//! Converts the parts of messages that several calls have.
+//! Converts the parts of messages that several calls for Kafka's groups and transactions have.
 
 use std::collections::BTreeSet;
 
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::Refusal;
+use flotilla_state::access::Resource;
 use flotilla_state::groups::Subscription;
-use flotilla_state::groups::kafka::{Applicant, KafkaRejection, MemberClaim};
+use flotilla_state::groups::kafka::{Applicant, KafkaCommit, KafkaRejection, MemberClaim};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::limits::NAME_BYTES_MAX;
-use flotilla_types::{Generation, MemberId, PartitionId, PartitionIndex, TopicId, TopicName};
+use flotilla_types::{
+    Generation, MemberId, Offset, PartitionId, PartitionIndex, TopicId, TopicName,
+};
 
 use crate::api::sessions::{read_client_name, read_session_timeout};
+use crate::core::audit::Change;
 use crate::core::errors;
 
-pub(super) fn read_claim(
+pub(crate) fn read_claim(
     claim: Option<internal::MemberClaim>,
 ) -> Result<MemberClaim, KafkaRejection> {
     let claim = claim.unwrap_or_default();
@@ -25,7 +29,7 @@ pub(super) fn read_claim(
     })
 }
 
-pub(super) fn read_applicant(
+pub(crate) fn read_applicant(
     claim: &MemberClaim,
     settings: Option<internal::MemberSettings>,
     subscription: Subscription,
@@ -52,7 +56,7 @@ pub(super) fn read_applicant(
 }
 
 /// Topics with unknown names are left out.
-pub(super) fn read_partitions(
+pub(crate) fn read_partitions(
     metadata: &MetadataState,
     topics: &[internal::TopicPartitions],
 ) -> BTreeSet<PartitionId> {
@@ -67,7 +71,7 @@ pub(super) fn read_partitions(
     partitions.flatten().collect()
 }
 
-pub(super) fn partition_messages(
+pub(crate) fn partition_messages(
     metadata: &MetadataState,
     partitions: &BTreeSet<PartitionId>,
 ) -> Vec<internal::TopicPartitions> {
@@ -87,7 +91,7 @@ pub(super) fn partition_messages(
     topics.collect()
 }
 
-pub(super) const fn refusal_message(refusal: KafkaRejection) -> Refusal {
+pub(crate) const fn refusal_message(refusal: KafkaRejection) -> Refusal {
     match refusal {
         KafkaRejection::FencedEpoch => Refusal::FencedEpoch,
         KafkaRejection::FencedInstance => Refusal::FencedInstance,
@@ -100,5 +104,32 @@ pub(super) const fn refusal_message(refusal: KafkaRejection) -> Refusal {
         KafkaRejection::UnknownGroup => Refusal::UnknownGroup,
         KafkaRejection::UnknownMember => Refusal::UnknownMember,
         KafkaRejection::UnreleasedInstance => Refusal::UnreleasedInstance,
+    }
+}
+
+/// The audit entry of a commit by a client that is not a member.
+pub(crate) fn commit_change(commit: &internal::KafkaCommitRequest) -> Option<Change> {
+    let claim = commit.claim.as_ref();
+    let offsets = commit.offsets.iter().filter_map(|one| {
+        let partition = format!("topic id {}/{}", one.topic_id, one.partition);
+        Some((partition, one.offset?))
+    });
+    claim
+        .is_none_or(|claim| claim.member_id.is_empty())
+        .then(|| {
+            let change = Change::new("CommitOffsets", Resource::Group(&commit.group_id));
+            change.with_all(offsets).routine()
+        })
+}
+
+pub(crate) fn read_commit(commit: internal::KafkaOffset) -> KafkaCommit {
+    KafkaCommit {
+        partition: PartitionId {
+            topic: TopicId::new(commit.topic_id),
+            index: PartitionIndex::new(commit.partition),
+        },
+        offset: commit.offset.map(Offset::new),
+        metadata: commit.metadata,
+        leader_epoch: commit.leader_epoch,
     }
 }

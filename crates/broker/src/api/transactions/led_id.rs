@@ -1,0 +1,283 @@
+//! The calls about one transactional id, on the leader of its coordinator.
+
+use std::time::Duration;
+
+use flotilla_protocol::ApiError;
+use flotilla_protocol::internal::v1 as internal;
+use flotilla_protocol::internal::v1::TransactionRefusal;
+use flotilla_raft::Coordinator;
+use flotilla_state::access::Resource;
+use flotilla_state::groups::transactions::{
+    Decision, Participants, Producer, TransactionCommand, TransactionPhase, TransactionRejection,
+    TransactionStatus, Transactional, TransactionalId,
+};
+use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome};
+use flotilla_state::transaction::{TransactionNumber, Verdict};
+use flotilla_types::{ProducerEpoch, ProducerId};
+use tokio::time::timeout;
+
+use super::TransactionService;
+use super::listing::{producer_message, summary};
+use super::markers::send_markers;
+use super::participants::read_participants;
+use super::refusal::TransactionError;
+use super::service::read_verdict;
+use crate::api::kafka_messages::partition_messages;
+use crate::core::call::not_leader;
+use crate::core::errors;
+use crate::core::origin::Origin;
+use crate::limits::TRANSACTION_TIMEOUT_MS_MAX;
+
+/// Maximum time for which one call waits for markers. It is below the timeout of the call.
+const MARKERS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A transactional id whose coordinator this node leads.
+pub(super) struct LedId<'a> {
+    pub(super) service: &'a TransactionService,
+    pub(super) coordinator: &'a Coordinator,
+    pub(super) id: TransactionalId,
+    pub(super) origin: &'a Origin,
+}
+
+impl LedId<'_> {
+    pub(super) async fn init(
+        &self,
+        request: internal::InitTransactionsRequest,
+    ) -> Result<internal::InitTransactionsResponse, TransactionError> {
+        let timeout_ms = request.timeout_ms;
+        if !(1..=TRANSACTION_TIMEOUT_MS_MAX).contains(&timeout_ms) {
+            let refusal = TransactionRefusal::InvalidTimeout;
+            return Err(TransactionError::Refused(refusal));
+        }
+        let current = request.current.map(|it| read_producer(Some(it)));
+        let is_new = self.look(|_| ()).is_err();
+        let spare = if is_new {
+            Some(self.service.metadata.next_producer_id().await?)
+        } else {
+            None
+        };
+        let init = |needed: Option<ProducerId>| TransactionCommand::Init {
+            id: self.id.clone(),
+            timeout_ms,
+            current,
+            spare: needed.or(spare),
+        };
+        let status = self.propose(init).await?;
+        self.wait_for_markers().await?;
+        Ok(internal::InitTransactionsResponse {
+            refusal: TransactionRefusal::None.into(),
+            producer: Some(producer_message(status.producer)),
+        })
+    }
+
+    pub(super) async fn enlist(
+        &self,
+        request: internal::EnlistRequest,
+    ) -> Result<internal::EnlistResponse, TransactionError> {
+        let read = read_participants(&self.service.node, self.origin, &request).await?;
+        let participants = match read {
+            Ok(participants) => participants,
+            Err(refused) => return Ok(refused),
+        };
+        let producer = read_producer(request.producer);
+        let verify = || self.look(|known| known.verify(producer, &participants))?;
+        let number = if request.only_verifies {
+            let confirmed = self.coordinator.confirm_leading().await;
+            confirmed.map_err(|error| errors::from_propose(&error))?;
+            verify()?
+        } else {
+            self.add(producer, &participants).await?
+        };
+        Ok(internal::EnlistResponse {
+            refusal: TransactionRefusal::None.into(),
+            number: number.get(),
+            refused: Vec::new(),
+        })
+    }
+
+    pub(super) async fn end(
+        &self,
+        request: internal::EndTransactionRequest,
+    ) -> Result<internal::EndTransactionResponse, TransactionError> {
+        let decision = Decision {
+            producer: read_producer(request.producer),
+            verdict: read_verdict(request.commits),
+            raises_epoch: request.raises_epoch,
+            number: request.number.map(TransactionNumber::new),
+        };
+        let decide = |spare| TransactionCommand::Decide {
+            id: self.id.clone(),
+            decision,
+            spare,
+        };
+        let status = match self.propose(decide).await {
+            Err(TransactionError::Rejected(TransactionRejection::OtherTransaction(open))) => {
+                return Ok(self.other_response(open));
+            }
+            decided => decided?,
+        };
+        self.wait_for_markers().await?;
+        Ok(internal::EndTransactionResponse {
+            refusal: TransactionRefusal::None.into(),
+            producer: Some(producer_message(status.producer)),
+            other: None,
+        })
+    }
+
+    pub(super) async fn abort(
+        &self,
+        request: internal::AbortTransactionRequest,
+    ) -> Result<internal::AbortTransactionResponse, TransactionError> {
+        let producer = request.producer.map(|it| read_producer(Some(it)));
+        let open = self.look(|known| {
+            producer.map_or(Ok(()), |producer| known.check_producer(producer))?;
+            match &known.phase {
+                TransactionPhase::Open(open) => Ok(Some(open.number)),
+                // The call may be a repetition.
+                _ if known.last_verdict() == Some(Verdict::Abort) => Ok(None),
+                _ => Err(TransactionRejection::InvalidState),
+            }
+        });
+        let unknown = |_| TransactionError::Refused(TransactionRefusal::UnknownId);
+        if let Some(number) = open.map_err(unknown)?? {
+            self.impose_abort(number).await?;
+        }
+        self.wait_for_markers().await?;
+        Ok(internal::AbortTransactionResponse::default())
+    }
+
+    pub(super) fn describe(
+        &self,
+    ) -> Result<internal::DescribeTransactionResponse, TransactionError> {
+        let (node, progress) = (&self.service.node, &self.service.progress);
+        let described = self.look(|known| {
+            let summary = summary(progress, &self.id, known);
+            let unfinished = known.transaction().filter(|_| summary.number.is_some());
+            (summary, unfinished.map(|it| it.participants.clone()))
+        });
+        let unknown = |_| TransactionError::Refused(TransactionRefusal::UnknownId);
+        let (summary, participants) = described.map_err(unknown)?;
+        let participants = participants.unwrap_or_default();
+        let mut partitions = partition_messages(&node.state(), &participants.partitions);
+        partitions.retain(|of| {
+            !of.topic.is_empty() && node.sees(self.origin, Resource::Topic(&of.topic))
+        });
+        let groups = participants.groups.iter().map(ToString::to_string);
+        let groups = groups.filter(|group| node.sees(self.origin, Resource::Group(group)));
+        Ok(internal::DescribeTransactionResponse {
+            refusal: TransactionRefusal::None.into(),
+            summary: Some(summary),
+            partitions,
+            group_ids: groups.collect(),
+        })
+    }
+
+    /// Aborts a transaction if it is still open, and fences its producer.
+    pub(super) async fn impose_abort(
+        &self,
+        number: TransactionNumber,
+    ) -> Result<(), TransactionError> {
+        let abort = |spare| TransactionCommand::Abort {
+            id: self.id.clone(),
+            number,
+            spare,
+        };
+        self.propose(abort).await?;
+        send_markers(self.service, self.coordinator, &self.id);
+        Ok(())
+    }
+
+    async fn add(
+        &self,
+        producer: Producer,
+        participants: &Participants,
+    ) -> Result<TransactionNumber, TransactionError> {
+        let finished = self.wait_for_markers().await?;
+        let enlist = |_| TransactionCommand::Enlist {
+            id: self.id.clone(),
+            producer,
+            participants: participants.clone(),
+            finished,
+        };
+        let number = self.propose(enlist).await?.number;
+        let number = number.expect("invariant: a transaction is open after an enlistment");
+        self.service.progress.see(number);
+        Ok(number)
+    }
+
+    fn other_response(&self, open: TransactionNumber) -> internal::EndTransactionResponse {
+        let open_for = self.service.progress.see(open);
+        internal::EndTransactionResponse {
+            refusal: TransactionRefusal::InvalidState.into(),
+            producer: None,
+            other: Some(internal::OpenTransaction {
+                number: open.get(),
+                open_for_micros: u64::try_from(open_for.as_micros()).unwrap_or(u64::MAX),
+            }),
+        }
+    }
+
+    /// If a transaction is ending, waits until all participants have its marker, and returns its number.
+    async fn wait_for_markers(&self) -> Result<Option<TransactionNumber>, TransactionError> {
+        let Some((number, mut delivery)) = send_markers(self.service, self.coordinator, &self.id)
+        else {
+            return Ok(None);
+        };
+        let delivered = async { delivery.wait_for(|is_marked| *is_marked).await.is_ok() };
+        match timeout(MARKERS_TIMEOUT, delivered).await {
+            Ok(true) => Ok(Some(number)),
+            Ok(false) => {
+                let node = &self.service.node;
+                node.refuse_when_stopping()?;
+                Err(not_leader(node, self.coordinator.leadership()).into())
+            }
+            Err(_) => Err(TransactionRejection::Concurrent.into()),
+        }
+    }
+
+    /// Proposes a command, and once more with a spare producer id if it needs one.
+    async fn propose(
+        &self,
+        command: impl Fn(Option<ProducerId>) -> TransactionCommand + Send + Sync,
+    ) -> Result<TransactionStatus, TransactionError> {
+        let (service, coordinator) = (self.service, self.coordinator);
+        let mut outcome = propose(service, coordinator, command(None)).await?;
+        if outcome == Err(TransactionRejection::NeedsProducerId) {
+            let spare = service.metadata.next_producer_id().await?;
+            outcome = propose(service, coordinator, command(Some(spare))).await?;
+        }
+        Ok(outcome?.expect("invariant: a command about a transactional id returns its status"))
+    }
+
+    fn look<T>(&self, at: impl FnOnce(&Transactional) -> T) -> Result<T, TransactionRejection> {
+        let found = self
+            .coordinator
+            .look(|state| state.transactions().get(&self.id).map(at));
+        found.ok_or(TransactionRejection::UnknownProducer)
+    }
+}
+
+pub(super) async fn propose(
+    service: &TransactionService,
+    coordinator: &Coordinator,
+    command: TransactionCommand,
+) -> Result<Result<Option<TransactionStatus>, TransactionRejection>, ApiError> {
+    service.require_support().await?;
+    let command = CoordinatorCommand::Transaction(command, service.node.now());
+    let outcome = Box::pin(coordinator.propose(&command)).await;
+    match outcome.map_err(|error| errors::from_propose(&error))? {
+        CoordinatorOutcome::Transaction(outcome) => Ok(outcome),
+        outcome => {
+            unreachable!("invariant: the outcome is of the kind of its command, not {outcome:?}")
+        }
+    }
+}
+
+/// A missing producer, or an epoch that is out of range, is one that no transactional id has.
+fn read_producer(producer: Option<internal::TransactionProducer>) -> Producer {
+    let (id, epoch) = producer.map_or((u64::MAX, u32::MAX), |it| (it.id, it.epoch));
+    Producer {
+        id: ProducerId::new(id),
+        epoch: ProducerEpoch::new(u16::try_from(epoch).unwrap_or(u16::MAX)),
+    }
+}

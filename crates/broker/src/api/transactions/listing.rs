@@ -1,0 +1,123 @@
+//! Lists the transactional ids of all coordinators.
+
+use flotilla_protocol::ApiError;
+use flotilla_protocol::internal::v1 as internal;
+use flotilla_protocol::internal::v1::TransactionState;
+use flotilla_protocol::internal::v1::kafka_transactions_client::KafkaTransactionsClient;
+use flotilla_protocol::limits::TRANSACTION_LIST_BYTES_MAX;
+use flotilla_raft::Coordinator;
+use flotilla_state::access::Resource;
+use flotilla_state::groups::transactions::{
+    Producer, TransactionPhase, Transactional, TransactionalId,
+};
+use flotilla_state::transaction::Verdict;
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
+
+use super::TransactionService;
+use super::progress::Progress;
+use crate::core::call::{Access, Audit, Call, Local, LocalCall};
+use crate::core::coordinators::{Listed, Listing, list_coordinated};
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+
+impl Call for internal::ListTransactionsRequest {
+    type Service = TransactionService;
+    type Response = Response<internal::ListTransactionsResponse>;
+    type Route = Local;
+
+    /// The response has only the transactional ids that the caller may describe.
+    fn access(&self) -> Access<'_> {
+        Access::PerItem
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for internal::ListTransactionsRequest {
+    async fn handle(
+        self,
+        service: &TransactionService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
+        node.refuse_when_stopping()?;
+        node.require_some_rule(&origin)?;
+        let mut listed: Listed<internal::TransactionSummary> =
+            list_coordinated(node, service, &origin).await?;
+        listed
+            .parts
+            .retain(|one| node.sees(&origin, Resource::Transaction(&one.transactional_id)));
+        Ok(listed.into_response(|mut transactions| {
+            transactions.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+            transactions.dedup_by(|a, b| a.transactional_id == b.transactional_id);
+            internal::ListTransactionsResponse { transactions }
+        }))
+    }
+}
+
+impl Listing for internal::TransactionSummary {
+    type Request = internal::ListTransactionsRequest;
+    type Source = TransactionService;
+
+    fn led(_: &Node, service: &TransactionService, coordinator: &Coordinator) -> Option<Vec<Self>> {
+        Some(coordinator.look(|state| {
+            let all = state.transactions().all();
+            all.map(|(id, known)| summary(&service.progress, id, known))
+                .collect()
+        }))
+    }
+
+    fn request() -> Self::Request {
+        internal::ListTransactionsRequest {}
+    }
+
+    async fn ask(
+        request: Request<Self::Request>,
+        channel: Channel,
+    ) -> Result<Listed<Self>, Status> {
+        let client = KafkaTransactionsClient::new(channel);
+        let mut client = client.max_decoding_message_size(TRANSACTION_LIST_BYTES_MAX);
+        let response = client.list(request).await?;
+        Ok(Listed::read(response, |response| response.transactions))
+    }
+}
+
+/// A transaction whose markers are all stored is shown as ended, even before its `Finish`.
+pub(super) fn summary(
+    progress: &Progress,
+    id: &TransactionalId,
+    known: &Transactional,
+) -> internal::TransactionSummary {
+    let (state, unfinished) = match &known.phase {
+        TransactionPhase::Open(open) => (TransactionState::Open, Some(open)),
+        TransactionPhase::Ending(ending, marker) if !progress.is_marked(marker.number) => {
+            match marker.verdict {
+                Verdict::Commit => (TransactionState::Committing, Some(ending)),
+                Verdict::Abort => (TransactionState::Aborting, Some(ending)),
+            }
+        }
+        TransactionPhase::Idle | TransactionPhase::Ending(..) => match known.last_verdict() {
+            None => (TransactionState::Empty, None),
+            Some(Verdict::Commit) => (TransactionState::Committed, None),
+            Some(Verdict::Abort) => (TransactionState::Aborted, None),
+        },
+    };
+    internal::TransactionSummary {
+        transactional_id: id.to_string(),
+        producer: Some(producer_message(known.producer)),
+        state: state.into(),
+        timeout_ms: known.timeout_ms,
+        opened_at_ms: unfinished.map(|it| it.opened_at.as_millis()),
+        number: unfinished.map(|it| it.number.get()),
+    }
+}
+
+pub(super) fn producer_message(producer: Producer) -> internal::TransactionProducer {
+    internal::TransactionProducer {
+        id: producer.id.get(),
+        epoch: producer.epoch.get().into(),
+    }
+}

@@ -1,0 +1,314 @@
+//! Offsets that are committed with a transaction. They wait at the coordinator of their group, which is usually not that of
+//! the transaction.
+
+use std::collections::BTreeSet;
+
+use flotilla_protocol::ApiError;
+use flotilla_protocol::internal::v1 as internal;
+use flotilla_protocol::internal::v1::kafka_transactions_client::KafkaTransactionsClient;
+use flotilla_protocol::internal::v1::transaction_link_client::TransactionLinkClient;
+use flotilla_protocol::internal::v1::{Refusal, TransactionRefusal};
+use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
+use flotilla_raft::Coordinator;
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_state::groups::transactions::{ParticipantCommand, ParticipantStep, StageRejection};
+use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Group};
+use flotilla_state::transaction::TransactionNumber;
+use flotilla_types::{GroupId, PartitionId, ProducerId, TopicId};
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
+
+use super::TransactionService;
+use super::service::read_verdict;
+use super::subjects::{ByGroup, read_id};
+use crate::api::kafka_messages::{
+    commit_change, partition_messages, read_claim, read_commit, refusal_message,
+};
+use crate::core::audit::Change;
+use crate::core::call::{
+    Access, Audit, Call, CoordinatorCall, Local, LocalCall, ToCoordinator, route,
+};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+
+impl Call for internal::AddOffsetsRequest {
+    type Service = TransactionService;
+    type Response = internal::AddOffsetsResponse;
+    type Route = Local;
+
+    /// The handler also requires `Consume` on the group and on each topic.
+    fn access(&self) -> Access<'_> {
+        let resource = Resource::Transaction(&self.transactional_id);
+        Access::Needs(AccessAction::Publish, resource)
+    }
+
+    fn audit(&self) -> Audit {
+        self.commit.as_ref().and_then(commit_change).into()
+    }
+
+    fn validate(&self, _: &Node) -> Result<(), ApiError> {
+        read_id(&self.transactional_id).map(drop)
+    }
+
+    fn amend_audit(change: Change, response: &Self::Response) -> Option<Change> {
+        (*response == internal::AddOffsetsResponse::default()).then_some(change)
+    }
+}
+
+impl LocalCall for internal::AddOffsetsRequest {
+    async fn handle(
+        self,
+        service: &TransactionService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
+        let mut commit = self.commit.unwrap_or_default();
+        GroupId::parse(&commit.group_id)?;
+        if denial(node, &origin, &commit).is_some() {
+            // The topic or the rule may be newer than the metadata of this node.
+            node.catch_up().await?;
+            if let Some(refusal) = denial(node, &origin, &commit) {
+                return Ok(refused(refusal));
+            }
+        }
+        let metadata = node.state();
+        commit
+            .offsets
+            .retain(|one| !metadata.was_deleted(TopicId::new(one.topic_id)));
+        let enlist = internal::EnlistRequest {
+            transactional_id: self.transactional_id,
+            producer: self.producer,
+            partitions: Vec::new(),
+            group_ids: vec![commit.group_id.clone()],
+            only_verifies: !self.enlists,
+        };
+        let enlisted = Box::pin(route(service, enlist, Origin::default())).await?;
+        if enlisted.refusal() != TransactionRefusal::None {
+            return Ok(refused(enlisted.refusal()));
+        }
+        let stage = internal::StageOffsetsRequest {
+            number: enlisted.number,
+            producer_id: self.producer.unwrap_or_default().id,
+            commit: Some(commit),
+        };
+        Box::pin(route(service, stage, Origin::default())).await
+    }
+}
+
+fn denial(
+    node: &Node,
+    origin: &Origin,
+    commit: &internal::KafkaCommitRequest,
+) -> Option<TransactionRefusal> {
+    let (metadata, caller) = (node.state(), origin.caller());
+    let group = Resource::Group(&commit.group_id);
+    if !node.may(caller, AccessAction::Consume, group) {
+        return Some(TransactionRefusal::GroupDenied);
+    }
+    let mut topics = commit.offsets.chunk_by(|a, b| a.topic_id == b.topic_id);
+    topics.find_map(|of_topic| {
+        let id = TopicId::new(of_topic[0].topic_id);
+        let Some(topic) = metadata.topic(id) else {
+            return (!metadata.was_deleted(id)).then_some(TransactionRefusal::UnknownPartition);
+        };
+        let topic = Resource::Topic(topic.name.as_str());
+        let may = node.may(caller, AccessAction::Consume, topic);
+        (!may).then_some(TransactionRefusal::TopicDenied)
+    })
+}
+
+fn refused(refusal: TransactionRefusal) -> internal::AddOffsetsResponse {
+    internal::AddOffsetsResponse {
+        refusal: refusal.into(),
+        group_refusal: Refusal::None.into(),
+    }
+}
+
+impl Call for internal::StageOffsetsRequest {
+    type Service = TransactionService;
+    type Response = internal::AddOffsetsResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::PeerPort
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl CoordinatorCall for internal::StageOffsetsRequest {
+    type Subject = ByGroup;
+    const MAY_REPEAT: bool = true;
+
+    fn subject(&self) -> &str {
+        self.commit
+            .as_ref()
+            .map_or("", |commit| commit.group_id.as_str())
+    }
+
+    async fn handle(
+        self,
+        service: &TransactionService,
+        coordinator: &Coordinator,
+        ByGroup(group): ByGroup,
+        _: &Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let commit = self.commit.unwrap_or_default();
+        let claim = commit.claim.map(|claim| read_claim(Some(claim)));
+        let staged = match claim.transpose() {
+            Err(rejection) => Err(StageRejection::Group(rejection)),
+            Ok(claim) => {
+                let commits = commit.offsets.into_iter().map(read_commit).collect();
+                let command = ParticipantCommand {
+                    group,
+                    number: TransactionNumber::new(self.number),
+                    producer: ProducerId::new(self.producer_id),
+                    step: ParticipantStep::Stage { claim, commits },
+                };
+                propose_for_group(service, coordinator, command).await?
+            }
+        };
+        Ok(match staged {
+            Ok(()) => internal::AddOffsetsResponse::default(),
+            Err(StageRejection::Ended) => refused(TransactionRefusal::NotEnlisted),
+            Err(StageRejection::Group(rejection)) => internal::AddOffsetsResponse {
+                refusal: TransactionRefusal::None.into(),
+                group_refusal: refusal_message(rejection).into(),
+            },
+        })
+    }
+
+    async fn forward(
+        request: Request<Self>,
+        channel: Channel,
+    ) -> Result<Response<Self::Response>, Status> {
+        let mut client = TransactionLinkClient::new(channel);
+        client.stage_offsets(request).await
+    }
+}
+
+impl Call for internal::MarkGroupRequest {
+    type Service = TransactionService;
+    type Response = internal::MarkGroupResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::PeerPort
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl CoordinatorCall for internal::MarkGroupRequest {
+    type Subject = ByGroup;
+    const MAY_REPEAT: bool = true;
+
+    fn subject(&self) -> &str {
+        &self.group_id
+    }
+
+    async fn handle(
+        self,
+        service: &TransactionService,
+        coordinator: &Coordinator,
+        ByGroup(group): ByGroup,
+        _: &Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let command = ParticipantCommand {
+            group,
+            number: TransactionNumber::new(self.number),
+            producer: ProducerId::new(self.producer_id),
+            step: ParticipantStep::Mark(read_verdict(self.commits)),
+        };
+        let marked = propose_for_group(service, coordinator, command).await?;
+        marked.expect("invariant: a marker is never rejected");
+        Ok(internal::MarkGroupResponse {})
+    }
+
+    async fn forward(
+        request: Request<Self>,
+        channel: Channel,
+    ) -> Result<Response<Self::Response>, Status> {
+        let mut client = TransactionLinkClient::new(channel);
+        client.mark_group(request).await
+    }
+}
+
+impl Call for internal::ListPendingOffsetsRequest {
+    type Service = TransactionService;
+    type Response = internal::ListPendingOffsetsResponse;
+    type Route = ToCoordinator;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Group(&self.group_id))
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl CoordinatorCall for internal::ListPendingOffsetsRequest {
+    type Subject = ByGroup;
+    const MAY_REPEAT: bool = true;
+    const ONLY_READS: bool = true;
+
+    fn subject(&self) -> &str {
+        &self.group_id
+    }
+
+    async fn handle(
+        self,
+        service: &TransactionService,
+        coordinator: &Coordinator,
+        ByGroup(group): ByGroup,
+        origin: &Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
+        let unstable: BTreeSet<PartitionId> = coordinator.look(|state| {
+            let known = state.group(&group).into_iter();
+            known.flat_map(Group::unstable_partitions).collect()
+        });
+        let is_hidden = |of: &internal::TopicPartitions| {
+            of.topic.is_empty() || !node.sees(origin, Resource::Topic(&of.topic))
+        };
+        let mut partitions = partition_messages(&node.state(), &unstable);
+        if partitions.iter().any(is_hidden) {
+            // A consumer that misses a pending offset repeats records, so a new topic or rule must count.
+            node.catch_up().await?;
+            partitions = partition_messages(&node.state(), &unstable);
+            partitions.retain(|of| !is_hidden(of));
+        }
+        Ok(internal::ListPendingOffsetsResponse { partitions })
+    }
+
+    async fn forward(
+        request: Request<Self>,
+        channel: Channel,
+    ) -> Result<Response<Self::Response>, Status> {
+        let client = KafkaTransactionsClient::new(channel);
+        let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+        client.list_pending_offsets(request).await
+    }
+}
+
+pub(super) async fn propose_for_group(
+    service: &TransactionService,
+    coordinator: &Coordinator,
+    command: ParticipantCommand,
+) -> Result<Result<(), StageRejection>, ApiError> {
+    service.require_support().await?;
+    let command = CoordinatorCommand::Participant(command, service.node.now());
+    let outcome = Box::pin(coordinator.propose(&command)).await;
+    match outcome.map_err(|error| errors::from_propose(&error))? {
+        CoordinatorOutcome::Participant(outcome) => Ok(outcome),
+        outcome => {
+            unreachable!("invariant: the outcome is of the kind of its command, not {outcome:?}")
+        }
+    }
+}

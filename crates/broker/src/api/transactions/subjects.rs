@@ -1,0 +1,108 @@
+//! The names by which calls about transactions find their coordinator.
+
+use std::fmt;
+
+use flotilla_protocol::ApiError;
+use flotilla_state::groups::transactions::TransactionalId;
+use flotilla_state::metadata::{MetadataState, Partition};
+use flotilla_state::transaction::TransactionNumber;
+use flotilla_types::{GroupId, NameError};
+use tonic::transport::Channel;
+
+use crate::core::coordinators::Coordinated;
+use crate::core::errors;
+
+/// A transactional id as it is in the request. The call validates it.
+#[derive(Clone)]
+pub(crate) struct ById(String);
+
+/// A consumer group that takes part in transactions.
+#[derive(Clone)]
+pub(crate) struct ByGroup(pub(super) GroupId);
+
+/// The number of a transaction, in decimal.
+#[derive(Clone)]
+pub(crate) struct ByNumber(String);
+
+pub(super) fn read_id(text: &str) -> Result<TransactionalId, ApiError> {
+    TransactionalId::parse(text).map_err(|error| errors::invalid(error.to_string()))
+}
+
+pub(super) fn read_number(text: &str) -> Result<TransactionNumber, ApiError> {
+    let number = text.parse().map(TransactionNumber::new);
+    number.map_err(|_| errors::invalid("the number of the transaction is invalid"))
+}
+
+impl Coordinated for ById {
+    const KIND: &'static str = "transactional id";
+    type Client = Channel;
+
+    fn parse(name: &str) -> Result<Self, NameError> {
+        Ok(Self(name.to_owned()))
+    }
+
+    fn name(&self) -> &str {
+        &self.0
+    }
+
+    fn client(channel: Channel) -> Channel {
+        channel
+    }
+}
+
+impl Coordinated for ByGroup {
+    const KIND: &'static str = <GroupId as Coordinated>::KIND;
+    type Client = Channel;
+
+    fn parse(name: &str) -> Result<Self, NameError> {
+        GroupId::parse(name).map(Self)
+    }
+
+    fn name(&self) -> &str {
+        self.0.as_str()
+    }
+
+    fn client(channel: Channel) -> Channel {
+        channel
+    }
+}
+
+impl Coordinated for ByNumber {
+    const KIND: &'static str = "transaction";
+    type Client = Channel;
+
+    fn parse(name: &str) -> Result<Self, NameError> {
+        Ok(Self(name.to_owned()))
+    }
+
+    fn name(&self) -> &str {
+        &self.0
+    }
+
+    fn client(channel: Channel) -> Channel {
+        channel
+    }
+
+    fn coordinator_in<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {
+        let coordinator = read_number(&self.0).ok()?.coordinator();
+        metadata.coordinators().get(usize::from(coordinator))
+    }
+}
+
+impl fmt::Display for ById {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl fmt::Display for ByGroup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl fmt::Display for ByNumber {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
