@@ -44,7 +44,6 @@ impl LocalCall for internal::ListTransactionsRequest {
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         node.refuse_when_stopping()?;
-        node.require_some_rule(&origin)?;
         let mut listed: Listed<internal::TransactionSummary> =
             list_coordinated(node, service, &origin).await?;
         listed
