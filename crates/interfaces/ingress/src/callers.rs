@@ -149,6 +149,11 @@ impl Callers {
         self.caller(client, principal)
     }
 
+    /// The client of the node itself, which has full access. `None` until [`Self::open`].
+    pub fn node(&self) -> Option<&Client> {
+        self.shared.client.get()
+    }
+
     /// The quotas of a caller.
     pub fn allowance(&self, principal: &Principal) -> Allowance<'_> {
         Allowance {

@@ -16,6 +16,10 @@ pub use flotilla_protocol::internal::v1::{
     TransactionSummary,
 };
 use flotilla_protocol::limits::TRANSACTION_LIST_BYTES_MAX;
+use flotilla_protocol::v1::DescribeProducersRequest;
+pub use flotilla_protocol::v1::PartitionProducer;
+use flotilla_protocol::v1::producers_client::ProducersClient;
+use flotilla_types::TopicName;
 
 use crate::ClientError;
 use crate::core::{Core, within};
@@ -53,6 +57,26 @@ impl KafkaTransactions {
         describe(DescribeTransactionRequest) -> DescribeTransactionResponse;
         list(ListTransactionsRequest) -> ListTransactionsResponse;
         list_pending_offsets(ListPendingOffsetsRequest) -> ListPendingOffsetsResponse;
+    }
+
+    /// The producers that a partition remembers.
+    pub async fn producers(
+        &self,
+        topic: &TopicName,
+        partition: u32,
+    ) -> Result<Vec<PartitionProducer>, ClientError> {
+        let send = |channel, timeout| async move {
+            let request = DescribeProducersRequest {
+                topic: topic.to_string(),
+                partition,
+                ..DescribeProducersRequest::default()
+            };
+            ProducersClient::new(channel)
+                .describe_producers(within(timeout, request))
+                .await
+        };
+        let described = self.core.attempt_nth(0, CALL_TIMEOUT, &send).await?;
+        Ok(described.producers)
     }
 
     /// The partitions whose committed offsets an unfinished transaction may change. Call this before the offsets are

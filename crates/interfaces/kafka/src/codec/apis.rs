@@ -72,6 +72,11 @@ apis! {
     21 DeleteRecords 0 to 2, flexible from 2;
     22 InitProducerId 0 to 5, flexible from 2;
     23 OffsetForLeaderEpoch 2 to 4, flexible from 4;
+    24 AddPartitionsToTxn 0 to 3, flexible from 3;
+    25 AddOffsetsToTxn 0 to 4, flexible from 3;
+    26 EndTxn 0 to 5, flexible from 3;
+    27 WriteTxnMarkers 1 to 2, flexible from 1;
+    28 TxnOffsetCommit 0 to 6, flexible from 3;
     29 DescribeAcls 1 to 3, flexible from 2;
     30 CreateAcls 1 to 3, flexible from 2;
     31 DeleteAcls 1 to 3, flexible from 2;
@@ -88,6 +93,8 @@ apis! {
     49 AlterClientQuotas 0 to 1, flexible from 1;
     50 DescribeUserScramCredentials 0 to 0, flexible from 0;
     60 DescribeCluster 0 to 2, flexible from 0;
+    61 DescribeProducers 0 to 0, flexible from 0;
+    65 DescribeTransactions 0 to 0, flexible from 0;
     66 ListTransactions 0 to 2, flexible from 0;
     68 ConsumerGroupHeartbeat 0 to 1, flexible from 0;
     69 ConsumerGroupDescribe 0 to 1, flexible from 0;

@@ -1,6 +1,6 @@
 //! Kafka's error codes for ours.
 
-use flotilla_client::{ClientError, ErrorCode, QuotaKind};
+use flotilla_client::{ClientError, ErrorCode, ErrorReason, QuotaKind};
 
 /// An error code of Kafka's protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +21,7 @@ impl KafkaError {
     pub(crate) const NOT_COORDINATOR: Self = Self(16);
     pub(crate) const INVALID_TOPIC: Self = Self(17);
     pub(crate) const INVALID_REQUIRED_ACKS: Self = Self(21);
+    pub(crate) const ILLEGAL_GENERATION: Self = Self(22);
     pub(crate) const INCONSISTENT_GROUP_PROTOCOL: Self = Self(23);
     pub(crate) const INVALID_GROUP_ID: Self = Self(24);
     pub(crate) const INVALID_SESSION_TIMEOUT: Self = Self(26);
@@ -39,7 +40,10 @@ impl KafkaError {
     pub(crate) const POLICY_VIOLATION: Self = Self(44);
     pub(crate) const OUT_OF_ORDER_SEQUENCE_NUMBER: Self = Self(45);
     pub(crate) const INVALID_PRODUCER_EPOCH: Self = Self(47);
+    pub(crate) const INVALID_TXN_STATE: Self = Self(48);
+    pub(crate) const CONCURRENT_TRANSACTIONS: Self = Self(51);
     pub(crate) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: Self = Self(53);
+    pub(crate) const OPERATION_NOT_ATTEMPTED: Self = Self(55);
     pub(crate) const KAFKA_STORAGE_ERROR: Self = Self(56);
     pub(crate) const SASL_AUTHENTICATION_FAILED: Self = Self(58);
     pub(crate) const UNKNOWN_PRODUCER_ID: Self = Self(59);
@@ -53,13 +57,17 @@ impl KafkaError {
     pub(crate) const GROUP_MAX_SIZE_REACHED: Self = Self(81);
     pub(crate) const GROUP_SUBSCRIBED_TO_TOPIC: Self = Self(86);
     pub(crate) const INVALID_RECORD: Self = Self(87);
+    pub(crate) const UNSTABLE_OFFSET_COMMIT: Self = Self(88);
+    pub(crate) const PRODUCER_FENCED: Self = Self(90);
     pub(crate) const RESOURCE_NOT_FOUND: Self = Self(91);
     pub(crate) const UNKNOWN_TOPIC_ID: Self = Self(100);
     pub(crate) const FETCH_SESSION_TOPIC_ID_ERROR: Self = Self(106);
+    pub(crate) const FENCED_MEMBER_EPOCH: Self = Self(110);
     pub(crate) const UNRELEASED_INSTANCE_ID: Self = Self(111);
     pub(crate) const UNSUPPORTED_ASSIGNOR: Self = Self(112);
     pub(crate) const MISMATCHED_ENDPOINT_TYPE: Self = Self(114);
     pub(crate) const UNSUPPORTED_ENDPOINT_TYPE: Self = Self(115);
+    pub(crate) const TRANSACTION_ABORTABLE: Self = Self(120);
     pub(crate) const INVALID_REGULAR_EXPRESSION: Self = Self(128);
 
     pub(crate) fn of(error: &ClientError) -> Self {
@@ -80,6 +88,23 @@ impl KafkaError {
             ErrorCode::GroupNotEmpty => Self::NON_EMPTY_GROUP,
             // Every client then looks for the coordinator, and repeats its request.
             code if code.is_retryable() => Self::NOT_COORDINATOR,
+            code => Self::from(code),
+        }
+    }
+
+    /// For a request about a transaction.
+    pub(crate) fn of_transaction(error: &ClientError) -> Self {
+        // This is the only error at which all clients give up at once.
+        if error.reason() == Some(ErrorReason::TransactionsUnsupported) {
+            return Self::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+        }
+        match error.code() {
+            ErrorCode::PermissionDenied | ErrorCode::Unauthenticated => {
+                Self::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+            }
+            ErrorCode::InvalidGroupId => Self::INVALID_GROUP_ID,
+            // Every client repeats its request. librdkafka would take other codes for a commit that has failed.
+            code if code.is_retryable() || !error.is_definite() => Self::COORDINATOR_NOT_AVAILABLE,
             code => Self::from(code),
         }
     }

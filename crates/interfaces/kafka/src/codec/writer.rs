@@ -175,6 +175,20 @@ impl Writer {
         }
     }
 
+    /// Ends a structure of a flexible version with tagged fields, whose tags count from 0.
+    pub(crate) fn end_with_tags(&mut self, fields: &[fn(&mut Self)]) {
+        self.unsigned_varint(fields.len());
+        for (tag, write) in fields.iter().enumerate() {
+            let mut field = Self::default();
+            field.set_flexible(true);
+            write(&mut field);
+            let bytes = field.into_bytes();
+            self.unsigned_varint(tag);
+            self.unsigned_varint(bytes.len());
+            self.last.put_slice(&bytes);
+        }
+    }
+
     pub(crate) fn finish(mut self) -> Frame {
         self.pieces.push_back(self.last.freeze());
         let length: usize = self.pieces.iter().map(Bytes::len).sum();

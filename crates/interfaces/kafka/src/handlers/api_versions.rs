@@ -1,16 +1,29 @@
-//! ApiVersions: the requests and versions that this node supports.
+//! ApiVersions: the requests and versions that this node supports, and the features of the cluster.
 
 use super::{Call, Handled, Outcome};
 use crate::codec::apis::APIS;
 use crate::codec::errors::KafkaError;
 use crate::codec::writer::Writer;
 
-pub(super) fn handle(call: &Call, response: &mut Writer) -> Handled {
+/// The first version with features.
+const FEATURES_SINCE: i16 = 3;
+/// Kafka's features with their levels. Clients choose the protocol for transactions by the second one. The first one is the
+/// level of Kafka 4.0, which brought that protocol.
+const FEATURES: [(&str, i16); 2] = [("metadata.version", 25), ("transaction.version", 2)];
+/// Clients use the features with the highest epoch. It must be raised whenever [`FEATURES`] changes.
+const FEATURES_EPOCH: i64 = 1;
+
+pub(super) async fn handle(call: &Call, response: &mut Writer) -> Handled {
     write(response, KafkaError::NONE);
     if call.version >= 1 {
         response.throttle_time();
     }
-    response.end();
+    if call.version >= FEATURES_SINCE && call.session.has_transactions().await {
+        // The supported and the finalized features are the same: no level can be chosen.
+        response.end_with_tags(&[write_features, write_features_epoch, write_features]);
+    } else {
+        response.end();
+    }
     Ok(())
 }
 
@@ -30,4 +43,17 @@ fn write(response: &mut Writer, error: KafkaError) {
         response.i16(facts.versions.max);
         response.end();
     });
+}
+
+fn write_features(response: &mut Writer) {
+    response.array(FEATURES, |response, (name, level)| {
+        response.string(name);
+        response.i16(level); // both ends of the range
+        response.i16(level);
+        response.end();
+    });
+}
+
+fn write_features_epoch(response: &mut Writer) {
+    response.i64(FEATURES_EPOCH);
 }

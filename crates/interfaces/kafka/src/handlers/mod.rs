@@ -63,6 +63,10 @@ pub(crate) enum FatalRequestError {
         version: i16,
         versions: VersionRange,
     },
+    #[error(
+        "its EndTxn may be a delayed copy from an earlier transaction; otherwise the client repeats it"
+    )]
+    PossiblyDelayed,
     /// The response has no place for this error. After the connection is closed, clients ask another node.
     #[error(transparent)]
     Refused(#[from] ClientError),
@@ -156,7 +160,7 @@ impl Call {
         let mut writer = self.start_response();
         let (request, response) = (&mut request, &mut writer);
         let handled = match self.facts.api {
-            Api::ApiVersions => api_versions::handle(&self, response),
+            Api::ApiVersions => api_versions::handle(&self, response).await,
             Api::SaslHandshake => sasl::handshake(&self, request, response),
             Api::SaslAuthenticate => sasl::authenticate(&self, request, response).await,
             _ => self.handle_for_caller(request, response).await,
@@ -201,7 +205,14 @@ impl Call {
             Api::DescribeTopicPartitions => {
                 metadata::describe_partitions(self, client, request, response).await
             }
-            Api::ListTransactions => transactions::list(response),
+            Api::AddPartitionsToTxn
+            | Api::AddOffsetsToTxn
+            | Api::TxnOffsetCommit
+            | Api::EndTxn
+            | Api::DescribeTransactions
+            | Api::ListTransactions
+            | Api::DescribeProducers
+            | Api::WriteTxnMarkers => transactions::handle(self, client, request, response).await,
             Api::DescribeAcls => access::describe(client, request, response).await,
             Api::CreateAcls => access::create(client, request, response).await,
             Api::DeleteAcls => access::delete(client, request, response).await,

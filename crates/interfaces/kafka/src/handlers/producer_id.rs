@@ -1,13 +1,19 @@
-//! InitProducerId: an id for an idempotent producer.
+//! InitProducerId: an id and an epoch for an idempotent or transactional producer.
 
 use flotilla_client::Client;
+use flotilla_client::group_names::escape;
+use flotilla_client::kafka_transactions::{InitTransactionsRequest, TransactionProducer};
 
-use super::{Call, Handled, transactions};
+use super::transactions::{call_error, refusal_error, write_producer};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 
-const NONE: i64 = -1;
+/// The id and epoch of a producer that has none.
+const NONE: (i64, i16) = (-1, -1);
+/// The first version with `PRODUCER_FENCED`.
+const FENCED_SINCE: i16 = 4;
 
 pub(super) async fn handle(
     call: &Call,
@@ -16,27 +22,56 @@ pub(super) async fn handle(
     response: &mut Writer,
 ) -> Handled {
     let transactional_id = request.nullable_string()?;
-    let _timeout = request.i32()?;
-    if call.version >= 3 {
-        // Only transactional producers have an id before.
-        let (_id, _epoch) = (request.i64()?, request.i16()?);
-    }
-    let allocated = match transactional_id {
-        Some(_) => Err(transactions::refusal(call).code),
-        None => {
-            let allocated = client.allocate_producer_id().await;
-            allocated.map_err(|error| match KafkaError::of(&error) {
-                // Clients try again after it.
-                KafkaError::LEADER_NOT_AVAILABLE => KafkaError::REQUEST_TIMED_OUT,
-                known => known,
-            })
+    let timeout_ms = request.i32()?;
+    let (id, epoch) = match call.version {
+        3.. => (request.i64()?, request.i16()?),
+        _ => NONE,
+    };
+    let producer = match transactional_id {
+        None => allocate(client).await,
+        Some(_) if (id, epoch) != NONE && (id < 0 || epoch < 0) => Err(KafkaError::INVALID_REQUEST),
+        Some(transactional_id) => {
+            let wanted = InitTransactionsRequest {
+                transactional_id: escape(&transactional_id),
+                timeout_ms: u32::try_from(timeout_ms).unwrap_or(0),
+                current: (id >= 0).then_some(TransactionProducer {
+                    id: id as u64,
+                    epoch: epoch as u32,
+                }),
+            };
+            initialize(call, client, &wanted).await
         }
     };
     response.throttle_time();
-    response.i16(allocated.err().unwrap_or(KafkaError::NONE).0);
-    let (id, epoch) = allocated.map_or((NONE, -1), |(id, epoch)| (id as i64, epoch as i16));
-    response.i64(id);
-    response.i16(epoch);
+    response.i16(producer.err().unwrap_or(KafkaError::NONE).0);
+    write_producer(response, producer.ok());
     response.end();
     Ok(())
+}
+
+/// Without a transactional id, a producer always gets a new id.
+async fn allocate(client: &Client) -> Result<TransactionProducer, KafkaError> {
+    let allocated = client.allocate_producer_id().await;
+    let (id, epoch) = allocated.map_err(|error| match KafkaError::of(&error) {
+        // Clients try again after it.
+        KafkaError::LEADER_NOT_AVAILABLE => KafkaError::REQUEST_TIMED_OUT,
+        known => known,
+    })?;
+    Ok(TransactionProducer {
+        id,
+        epoch: epoch.into(),
+    })
+}
+
+async fn initialize(
+    call: &Call,
+    client: &Client,
+    wanted: &InitTransactionsRequest,
+) -> Result<TransactionProducer, KafkaError> {
+    let initialized = client.kafka_transactions().init(wanted).await;
+    let initialized = initialized.map_err(call_error)?;
+    match refusal_error(initialized.refusal, call.field_since(FENCED_SINCE)) {
+        KafkaError::NONE => initialized.producer.ok_or(KafkaError::UNKNOWN_SERVER_ERROR),
+        error => Err(error),
+    }
 }

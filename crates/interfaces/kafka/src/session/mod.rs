@@ -7,12 +7,14 @@ pub(crate) mod recoveries;
 pub(crate) mod sasl;
 pub(crate) mod throttle;
 pub(crate) mod topic_ids;
+mod transaction;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use flotilla_client::kafka_transactions::CheckSupportRequest;
 use flotilla_client::{ApiError, Client, ClientError, ErrorCode, Principal};
 use flotilla_ingress::{
     Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
@@ -31,6 +33,7 @@ use crate::session::recoveries::KnownRecoveries;
 use crate::session::sasl::Expected;
 use crate::session::throttle::Throttle;
 use crate::session::topic_ids::TopicNames;
+use crate::session::transaction::KnownTransaction;
 
 /// After this time, the credentials are checked again: a token may have expired.
 const REAUTHENTICATION_INTERVAL: Duration = Duration::from_secs(1);
@@ -43,6 +46,7 @@ pub(crate) struct Session {
     pub(crate) topic_names: TopicNames,
     pub(crate) recoveries: KnownRecoveries,
     pub(crate) fetches: Fetches,
+    pub(crate) transaction: KnownTransaction,
     pub(crate) member_ids: Arc<MemberIds>,
     pub(crate) produce_order: Mutex<ProduceOrder>,
     pub(crate) throttle: Throttle,
@@ -107,6 +111,7 @@ impl Session {
             topic_names: TopicNames::default(),
             recoveries: KnownRecoveries::default(),
             fetches: Fetches::default(),
+            transaction: KnownTransaction::new(),
             redirected_at: Mutex::new(Instant::now()),
             member_ids,
             produce_order: Mutex::default(),
@@ -144,6 +149,16 @@ impl Session {
             state.credentials.clone()
         };
         self.authenticate(credentials).await
+    }
+
+    /// Whether all nodes support transactions. Clients ask before they authenticate.
+    pub(crate) async fn has_transactions(&self) -> bool {
+        let Some(node) = self.callers.node() else {
+            return false;
+        };
+        let transactions = node.kafka_transactions();
+        let checked = transactions.check_support(&CheckSupportRequest {}).await;
+        checked.is_ok()
     }
 
     /// Whether credentials of this connection have been accepted.

@@ -85,8 +85,8 @@ pub(crate) async fn fetch_bytes_max(allowance: &Allowance<'_>) -> usize {
     }
 }
 
-/// If these requests were late, members would lose their partitions, and records would be read twice. The requests about
-/// quotas let an administrator lift one.
+/// If these requests were late, members would lose their partitions, records would be read twice, and open transactions
+/// would hold readers back. The requests about quotas let an administrator lift one.
 const fn is_free(api: Api) -> bool {
     matches!(
         api,
@@ -96,6 +96,9 @@ const fn is_free(api: Api) -> bool {
             | Api::LeaveGroup
             | Api::ConsumerGroupHeartbeat
             | Api::OffsetCommit
+            | Api::AddOffsetsToTxn
+            | Api::TxnOffsetCommit
+            | Api::EndTxn
             | Api::DescribeClientQuotas
             | Api::AlterClientQuotas
     )

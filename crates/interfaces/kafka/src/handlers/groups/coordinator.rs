@@ -1,10 +1,10 @@
-//! FindCoordinator and ListGroups. Each group is attributed to one of the running nodes, which spreads the connections.
-//! Clients ask all nodes for their groups and expect each group once.
+//! FindCoordinator and ListGroups. Each group and transactional id is attributed to one of the running nodes, which spreads
+//! the connections. Clients ask all nodes for their groups and expect each group once.
 
 use std::collections::HashSet;
 
 use flotilla_client::Client;
-use flotilla_client::group_names::name_of;
+use flotilla_client::group_names::{escape, name_of};
 use flotilla_client::kafka_groups::GroupSummary;
 use flotilla_types::partition_of_key;
 
@@ -16,7 +16,7 @@ use crate::codec::writer::Writer;
 use crate::handlers::cluster::{Broker, Brokers, NO_NODE, number, write_broker};
 use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
-use crate::handlers::{Call, Handled, transactions};
+use crate::handlers::{Call, Handled};
 
 /// The kinds of keys.
 const GROUP: i8 = 0;
@@ -32,8 +32,7 @@ pub(in crate::handlers) async fn find(
     let only_key = (version <= 3).then(|| request.string()).transpose()?;
     let kind = if version >= 1 { request.i8()? } else { GROUP };
     let brokers = match kind {
-        GROUP => Brokers::read(call, client).await.map_err(|_| unavailable()),
-        TRANSACTION => Err(transactions::refusal(call)),
+        GROUP | TRANSACTION => Brokers::read(call, client).await.map_err(|_| unavailable()),
         _ => Err(ResponseError::new(
             KafkaError::INVALID_REQUEST,
             "share groups are not supported",
@@ -41,7 +40,11 @@ pub(in crate::handlers) async fn find(
     };
     let find = |key: &str| {
         let brokers = brokers.as_ref().map_err(ResponseError::clone)?;
-        node_of(brokers, parse_group(key)?.as_str()).ok_or_else(unavailable)
+        let node = match kind {
+            TRANSACTION => node_of(brokers, &escape(key)),
+            _ => node_of(brokers, parse_group(key)?.as_str()),
+        };
+        node.ok_or_else(unavailable)
     };
     let no_broker = Broker {
         rack: None,
@@ -134,7 +137,7 @@ async fn groups_here(call: &Call, client: &Client) -> Result<Vec<GroupSummary>, 
 }
 
 /// Rendezvous hashing: if a node fails, only its own groups move.
-fn node_of<'a>(brokers: &'a Brokers, group: &str) -> Option<&'a Broker> {
+pub(in crate::handlers) fn node_of<'a>(brokers: &'a Brokers, group: &str) -> Option<&'a Broker> {
     let weight =
         |broker: &&Broker| partition_of_key(format!("{}/{group}", broker.id).as_bytes(), 1 << 30);
     brokers.brokers.iter().max_by_key(weight)

@@ -22,7 +22,7 @@ use crate::codec::reader::{Read, Reader};
 const CONSUMERS: &str = "consumer";
 
 /// Reads the generation, the member id and, if it is present, the instance id.
-fn read_claim(request: &mut Reader, instance_id: VersionedField) -> Read<MemberClaim> {
+pub(super) fn read_claim(request: &mut Reader, instance_id: VersionedField) -> Read<MemberClaim> {
     Ok(MemberClaim {
         // No member has generation 0.
         generation: u64::try_from(request.i32()?).unwrap_or(0),

@@ -13,7 +13,7 @@ use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
 use super::{error_of, group_error, parse_group, read_claim};
 use crate::codec::apis::NEVER;
 use crate::codec::errors::KafkaError;
-use crate::codec::reader::Reader;
+use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
 use crate::handlers::repeats::{merged, merged_distinct};
 use crate::handlers::response_error::{ResponseError, code_of};
@@ -25,8 +25,21 @@ use crate::session::topic_ids::to_uuid;
 const TOPIC_ID_SINCE: i16 = 10;
 /// The first version of OffsetCommit with an instance id.
 const INSTANCE_ID_SINCE: i16 = 7;
+/// The first version of OffsetCommit with leader epochs.
+const LEADER_EPOCH_SINCE: i16 = 6;
+/// The first version of OffsetFetch with `require_stable`.
+const STABLE_SINCE: i16 = 7;
 
-type Committed = Result<Vec<CommittedOffset>, ResponseError>;
+/// The index of each partition, and its error if it has one of its own.
+pub(in crate::handlers) type Outcomes = Partitions<(u32, Option<KafkaError>)>;
+
+/// The offsets of a group.
+#[derive(Default)]
+struct Committed {
+    offsets: Vec<CommittedOffset>,
+    /// The partitions whose offsets an unfinished transaction may change, if the client has asked for stable ones.
+    unstable: Vec<TopicPartitions>,
+}
 
 pub(in crate::handlers) async fn commit(
     call: &Call,
@@ -41,39 +54,8 @@ pub(in crate::handlers) async fn commit(
     if version <= 4 {
         let _retention = request.i64()?;
     }
-    let topics = TopicKey::read_all(request, call.field_since(TOPIC_ID_SINCE), |request| {
-        let (index, offset) = (request.u32()?, request.i64()?);
-        let epoch = if version >= 6 { request.i32()? } else { -1 };
-        let metadata = request.nullable_string()?.unwrap_or_default();
-        request.end()?;
-        Ok((index, offset, epoch, metadata))
-    })?;
-    let (mut offsets, mut checked) = (Vec::new(), Vec::new());
-    for (key, partitions) in merged(topics.unwrap_or_default()) {
-        let topic = describe(call, client, &key).await;
-        let partitions = partitions
-            .into_iter()
-            .map(|(partition, offset, epoch, metadata)| {
-                let topic_id = match id_with(&topic, partition) {
-                    Ok(_) if metadata.len() > OFFSET_METADATA_BYTES_MAX => {
-                        return (partition, Some(KafkaError::OFFSET_METADATA_TOO_LARGE));
-                    }
-                    Err(error) => return (partition, Some(error)),
-                    Ok(id) => id,
-                };
-                // Some clients commit a negative offset to reset a group.
-                let offset = u64::try_from(offset).ok();
-                offsets.push(KafkaOffset {
-                    topic_id,
-                    partition,
-                    offset,
-                    metadata,
-                    leader_epoch: u32::try_from(epoch).ok(),
-                });
-                (partition, None)
-            });
-        checked.push((key, partitions.collect()));
-    }
+    let (offsets, checked) =
+        read_offsets(call, client, request, TOPIC_ID_SINCE, LEADER_EPOCH_SINCE).await?;
     let request = KafkaCommitRequest {
         group_id: stored_id(&group),
         full_name: name_if_shortened(&group),
@@ -146,12 +128,15 @@ pub(in crate::handlers) async fn fetch(
     }
     if version < 8 {
         let (id, wanted) = read_group(request)?;
-        write_committed(response, &committed(client, &id).await, wanted, version);
+        let requires_stable = version >= STABLE_SINCE && request.bool()?;
+        let committed = committed(client, &id, requires_stable).await;
+        write_committed(response, &committed, wanted, version);
     } else {
         let (mut groups, mut seen) = (Vec::new(), HashSet::new());
-        for (id, wanted) in request.structures(read_group)? {
+        let (asked, requires_stable) = (request.structures(read_group)?, request.bool()?);
+        for (id, wanted) in asked {
             if seen.insert(id.clone()) {
-                groups.push((committed(client, &id).await, id, wanted));
+                groups.push((committed(client, &id, requires_stable).await, id, wanted));
             }
         }
         response.array(groups, |response, (committed, id, wanted)| {
@@ -162,6 +147,54 @@ pub(in crate::handlers) async fn fetch(
     }
     response.end();
     Ok(())
+}
+
+/// Reads the topics of a commit. Returns the offsets that can be committed, and all partitions with the errors of the others.
+pub(in crate::handlers) async fn read_offsets(
+    call: &Call,
+    client: &Client,
+    request: &mut Reader,
+    topic_id_since: i16,
+    leader_epoch_since: i16,
+) -> Read<(Vec<KafkaOffset>, Outcomes)> {
+    let topics = TopicKey::read_all(request, call.field_since(topic_id_since), |request| {
+        let (index, offset) = (request.u32()?, request.i64()?);
+        let epoch = if call.version >= leader_epoch_since {
+            request.i32()?
+        } else {
+            -1
+        };
+        let metadata = request.nullable_string()?.unwrap_or_default();
+        request.end()?;
+        Ok((index, offset, epoch, metadata))
+    })?;
+    let (mut offsets, mut checked) = (Vec::new(), Vec::new());
+    for (key, partitions) in merged(topics.unwrap_or_default()) {
+        let topic = describe(call, client, &key).await;
+        let partitions = partitions
+            .into_iter()
+            .map(|(partition, offset, epoch, metadata)| {
+                let topic_id = match id_with(&topic, partition) {
+                    Ok(_) if metadata.len() > OFFSET_METADATA_BYTES_MAX => {
+                        return (partition, Some(KafkaError::OFFSET_METADATA_TOO_LARGE));
+                    }
+                    Err(error) => return (partition, Some(error)),
+                    Ok(id) => id,
+                };
+                // Some clients commit a negative offset to reset a group.
+                let offset = u64::try_from(offset).ok();
+                offsets.push(KafkaOffset {
+                    topic_id,
+                    partition,
+                    offset,
+                    metadata,
+                    leader_epoch: u32::try_from(epoch).ok(),
+                });
+                (partition, None)
+            });
+        checked.push((key, partitions.collect()));
+    }
+    Ok((offsets, checked))
 }
 
 async fn describe(
@@ -190,9 +223,9 @@ fn id_with(topic: &Result<TopicDescription, KafkaError>, index: u32) -> Result<u
 }
 
 /// A partition without an outcome of its own has that of the whole request.
-fn write_outcomes(
+pub(in crate::handlers) fn write_outcomes(
     response: &mut Writer,
-    outcomes: Partitions<(u32, Option<KafkaError>)>,
+    outcomes: Outcomes,
     whole: KafkaError,
 ) {
     TopicKey::write_all(response, outcomes, |response, (index, error)| {
@@ -203,57 +236,82 @@ fn write_outcomes(
     response.end();
 }
 
-async fn committed(client: &Client, id: &str) -> Committed {
+async fn committed(
+    client: &Client,
+    id: &str,
+    requires_stable: bool,
+) -> Result<Committed, ResponseError> {
+    let group = parse_group(id)?;
+    let mut unstable = Vec::new();
+    if requires_stable {
+        // First, because a transaction that commits between the two calls would otherwise be in neither result.
+        let transactions = client.kafka_transactions();
+        let pending = transactions.unstable_partitions(group.as_str()).await;
+        unstable = pending.map_err(group_error)?;
+    }
     // A consumer would skip or repeat records if it started from the offsets of a copy, and cannot be warned.
-    match client
+    let offsets = match client
         .with_confirmed_reads()
         .kafka_groups()
-        .committed(&parse_group(id)?)
+        .committed(&group)
         .await
     {
-        Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(Vec::new()),
-        committed => Ok(committed.map_err(group_error)?.offsets),
-    }
+        Err(error) if error.code() == ErrorCode::UnknownGroup => Vec::new(),
+        committed => committed.map_err(group_error)?.offsets,
+    };
+    Ok(Committed { offsets, unstable })
 }
 
 /// Without `wanted`, all committed offsets are written.
 fn write_committed(
     response: &mut Writer,
-    committed: &Committed,
+    committed: &Result<Committed, ResponseError>,
     wanted: Option<Partitions<u32>>,
     version: i16,
 ) {
-    let key_of = |one: &CommittedOffset| match version {
-        TOPIC_ID_SINCE.. => TopicKey::Id(to_uuid(TopicId::new(one.topic_id))),
-        _ => TopicKey::Name(one.topic.clone()),
+    let key_of = |topic_id: u64, name: &str| match version {
+        TOPIC_ID_SINCE.. => TopicKey::Id(to_uuid(TopicId::new(topic_id))),
+        _ => TopicKey::Name(name.to_owned()),
     };
-    let offsets = committed.as_deref().unwrap_or_default();
+    let nothing = Committed::default();
+    let Committed { offsets, unstable } = committed.as_ref().unwrap_or(&nothing);
+    let unstable: HashMap<TopicKey, HashSet<u32>> = unstable
+        .iter()
+        .map(|one| {
+            (
+                key_of(one.topic_id, &one.topic),
+                one.partitions.iter().copied().collect(),
+            )
+        })
+        .collect();
     let topics = offsets.chunk_by(|one, next| one.topic_id == next.topic_id);
+    let topics = topics.map(|topic| (key_of(topic[0].topic_id, &topic[0].topic), topic));
     let index_of = |one: &CommittedOffset| one.partition;
     let all = topics
         .clone()
-        .map(|topic| (key_of(&topic[0]), topic.iter().map(index_of).collect()));
-    let known: HashMap<_, _> = topics.map(|topic| (key_of(&topic[0]), topic)).collect();
+        .map(|(key, topic)| (key, topic.iter().map(index_of).collect()));
+    let known: HashMap<_, _> = topics.collect();
     let found = wanted
         .map_or_else(|| all.collect(), merged_distinct)
         .into_iter()
         .map(|(key, indexes)| {
-            let topic = known.get(&key).copied().unwrap_or_default();
-            let find = |index| {
-                (
-                    index,
-                    topic
-                        .binary_search_by_key(&index, index_of)
-                        .ok()
-                        .map(|at| &topic[at]),
-                )
+            let (topic, pending) = (
+                known.get(&key).copied().unwrap_or_default(),
+                unstable.get(&key),
+            );
+            let find = |index: u32| {
+                if pending.is_some_and(|pending| pending.contains(&index)) {
+                    return (index, None, KafkaError::UNSTABLE_OFFSET_COMMIT.0);
+                }
+                let at = topic.binary_search_by_key(&index, index_of).ok();
+                (index, at.map(|at| &topic[at]), code_of(committed))
             };
             (key, indexes.into_iter().map(find).collect())
         });
     TopicKey::write_all(
         response,
         found.collect(),
-        |response, (index, found): (u32, Option<&CommittedOffset>)| {
+        |response, (index, found, error): (u32, Option<&CommittedOffset>, i16)| {
             response.i32(index as i32);
             response.i64(found.map_or(-1, |found| found.offset as i64));
             if version >= 5 {
@@ -261,7 +319,7 @@ fn write_committed(
                 response.i32(epoch.map_or(-1, |epoch| epoch as i32));
             }
             response.string(found.map_or("", |found| &found.metadata));
-            response.i16(code_of(committed));
+            response.i16(error);
             response.end();
         },
     );
