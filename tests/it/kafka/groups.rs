@@ -25,7 +25,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const NOT_COORDINATOR: i16 = 16;
 const UNKNOWN_MEMBER_ID: i16 = 25;
 const REBALANCE_IN_PROGRESS: i16 = 27;
-const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
 const MEMBER_ID_REQUIRED: i16 = 79;
 
 /// A member of a classic group. It sends the newest version of each request up to `version`.
@@ -225,14 +224,11 @@ async fn a_classic_group_works_in_every_version() {
         );
     }
 
-    phase("a transactional producer is refused at once");
+    phase("a transactional id has a coordinator, too");
     let find = wire::FindCoordinatorRequest::default()
         .with_key(text("t"))
         .with_key_type(1);
-    assert_eq!(
-        tool.ask(3, &find).await.error_code,
-        TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    );
+    assert_eq!(tool.ask(3, &find).await.error_code, 0);
 }
 
 /// Goal: members and offsets survive the kill of the coordinator without a rebalance. A member that responds too late is

@@ -7,3 +7,5 @@ mod produce;
 pub(crate) mod protocol;
 mod requests;
 pub(crate) mod security;
+mod transactional_producer;
+mod transactions;

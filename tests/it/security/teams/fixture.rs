@@ -73,8 +73,10 @@ impl Teams {
             ("outbound.allowed_networks", "\"127.0.0.0/8\""),
         ];
         let guarded = Guarded::start_with(1, &settings).await;
-        let of_team =
-            |team| ["topic", "group", "job", "service"].map(|kind| format!("all {kind}:{team}.*"));
+        let of_team = |team| {
+            ["topic", "group", "job", "service", "transaction"]
+                .map(|kind| format!("all {kind}:{team}.*"))
+        };
         let mut teams = Self {
             grpc: Grpc::new(RawNode::of(&guarded.cluster.nodes()[0]).channel()),
             alpha: key(&guarded, "alpha", &of_team("alpha")).await,

@@ -13,8 +13,8 @@ use crate::security::quotas::alter_user;
 const TOPIC: i8 = 2;
 /// In a filter of ACLs.
 const ANY: i8 = 1;
-/// The codes for a denied topic, group and cluster.
-const DENIALS: [i16; 3] = [29, 30, 31];
+/// The codes for a denied topic, group, cluster and transactional id.
+const DENIALS: [i16; 4] = [29, 30, 31, 53];
 
 /// A message with these fields.
 macro_rules! with {
@@ -33,6 +33,9 @@ pub(super) async fn send(mut connection: Connection, kind: &str) -> Reply {
     }
     if reply.is_none() {
         reply = Box::pin(about_groups(to, kind)).await;
+    }
+    if reply.is_none() {
+        reply = Box::pin(about_transactions(to, kind)).await;
     }
     if reply.is_none() {
         reply = Box::pin(about_cluster(to, kind)).await;
@@ -283,6 +286,49 @@ async fn about_groups(to: &mut Connection, kind: &str) -> Option<Reply> {
                 with!(wire::OffsetDeleteRequest; group_id: billing(), topics: vec![topic]),
             )
             .await
+        }
+        _ => return None,
+    })
+}
+
+async fn about_transactions(to: &mut Connection, kind: &str) -> Option<Reply> {
+    use wire::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+    use wire::describe_producers_request::TopicRequest;
+    use wire::txn_offset_commit_request as offsets;
+    use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+    let id = wire::TransactionalId(text("bravo.writer"));
+    Some(match kind {
+        "AddPartitionsToTxn" => {
+            let topic = with!(AddPartitionsToTxnTopic; name: orders(), partitions: vec![0]);
+            let request = with!(wire::AddPartitionsToTxnRequest; v3_and_below_transactional_id: id, v3_and_below_topics: vec![topic]);
+            ask(to, 3, request).await
+        }
+        "AddOffsetsToTxn" => {
+            let request =
+                with!(wire::AddOffsetsToTxnRequest; transactional_id: id, group_id: billing());
+            ask(to, 3, request).await
+        }
+        "TxnOffsetCommit" => {
+            let partitions = vec![offsets::TxnOffsetCommitRequestPartition::default()];
+            let topic =
+                with!(offsets::TxnOffsetCommitRequestTopic; name: orders(), partitions: partitions);
+            let request = with!(wire::TxnOffsetCommitRequest; transactional_id: id, group_id: billing(), topics: vec![topic]);
+            ask(to, 5, request).await
+        }
+        "EndTxn" => ask(to, 5, with!(wire::EndTxnRequest; transactional_id: id)).await,
+        "DescribeTransactions" => {
+            let request = with!(wire::DescribeTransactionsRequest; transactional_ids: vec![id]);
+            ask(to, 0, request).await
+        }
+        "DescribeProducers" => {
+            let topic = with!(TopicRequest; name: orders(), partition_indexes: vec![0]);
+            let request = with!(wire::DescribeProducersRequest; topics: vec![topic]);
+            ask(to, 0, request).await
+        }
+        "WriteTxnMarkers" => {
+            let topic = with!(WritableTxnMarkerTopic; name: orders(), partition_indexes: vec![0]);
+            let markers = vec![with!(WritableTxnMarker; topics: vec![topic])];
+            ask(to, 1, with!(wire::WriteTxnMarkersRequest; markers: markers)).await
         }
         _ => return None,
     })
