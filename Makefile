@@ -490,9 +490,9 @@ compare-topics: build ## Compare the creation of 100 topics with Apache Kafka, a
 	@$(COMPARISON).topics $(DIST)/flotilla
 
 .PHONY: compare-transactions
-compare-transactions: build ## Compare transactions per second and the time to commit with Apache Kafka (ROUNDS=, SECONDS=)
+compare-transactions: build ## Compare transactions per second and the time to commit with Kafka, and write the figures into the documentation (COMPARE_ARGS=)
 	@.ci/languages kcat
-	@benches/kafka/transactions $(DIST)/flotilla $(or $(ROUNDS),3) $(or $(SECONDS),10)
+	@$(COMPARISON) measure $(DIST)/flotilla --publish --rows transactions $(COMPARE_ARGS)
 
 # Built from source, and not in the target directory of the workspace, which it would lock.
 $(CARGO_DENY):

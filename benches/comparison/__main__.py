@@ -57,7 +57,7 @@ def parser() -> argparse.ArgumentParser:
     add("--baseline-name", help="its name in the tables (default: the name of its directory)")
     add("--commit", help="the commit of the binary (default: that of this clone)")
     add("--profile", help="the build profile of the binary (default: the name of its directory)")
-    add("--rows", help=f"rows, or the groups headline (default), large and faults, with commas: {', '.join(row.name for row in ROWS)}")
+    add("--rows", help=f"rows, or the groups headline (default), large, faults and transactions, with commas: {', '.join(row.name for row in ROWS)}")
     add("--systems", help=f"with commas (default: all): {', '.join(SYSTEMS)}")
     add("--quick", action="store_true", help="short runs of the main rows with Flotilla and Kafka; not accurate, and never published")
     add("--publish", action="store_true", help="write the results into the documentation if no run fails")

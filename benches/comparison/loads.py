@@ -24,6 +24,8 @@ KCAT_FILE_RECORDS = 100_000
 KCAT_WARM_UP_REPLAYS = 6
 # With its default queue, librdkafka pauses for a second whenever it has 64 MB.
 KCAT_QUEUE = ("-X", "queued.max.messages.kbytes=1000000", "-X", "queued.min.messages=1000000")
+# As in kafka/Transactions.java.
+TRANSACTION_PARTITIONS = 3
 GROUP_PARTITIONS = 100
 GROUP_RECORDS = 1_500_000
 
@@ -118,6 +120,21 @@ def kcat_replay(session: Session, system: str) -> Readings:
             replay()
         while True:
             yield with_cost(session, cluster, count, replay)
+
+
+def transactions(producers: int, session: Session, system: str) -> Readings:
+    cluster = session.kafka_protocol(system)
+
+    def measure(seconds: float) -> Reading:
+        with cluster.topic(TRANSACTION_PARTITIONS, flushes=system == "kafka-flush") as topic:
+            session.settle()
+            printed = session.java.run("transactions", cluster.kafka_addresses, topic, producers, seconds)
+        return parse_reading(printed.splitlines()[-1])
+
+    # No other load warms up Kafka's coordinators.
+    measure(session.options.warm_up_seconds / 2)
+    while True:
+        yield measure(session.options.seconds)
 
 
 def own_produce(size: int, window: int, session: Session, system: str) -> Readings:

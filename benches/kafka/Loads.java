@@ -15,6 +15,7 @@ import org.apache.kafka.tools.ProducerPerformance;
  * delete ADDRESSES TOPIC
  * performance ADDRESSES TOPIC COUNT BYTES
  * steady ADDRESSES TOPIC RATE WARM_UP COUNT
+ * transactions ADDRESSES TOPIC PRODUCERS SECONDS
  * </pre>
  */
 public class Loads {
@@ -49,6 +50,9 @@ public class Loads {
             case "steady" -> {
                 int[] numbers = Arrays.stream(rest).mapToInt(Integer::parseInt).toArray();
                 return new Steady(addresses, topic, numbers[0], numbers[1], numbers[2]).run();
+            }
+            case "transactions" -> {
+                return new Transactions(addresses, topic, Integer.parseInt(rest[0]), Double.parseDouble(rest[1])).run();
             }
             default -> throw new IllegalArgumentException("unknown command " + command);
         }

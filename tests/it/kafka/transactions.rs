@@ -328,10 +328,9 @@ async fn send_wrong_requests(node: &Node) {
         assert_eq!(producer.end(&commit).await, INVALID_PRODUCER_ID_MAPPING);
     }
     assert_eq!(producer.abort().await, 0);
-    for id in [String::new(), "x".repeat(1_000)] {
-        producer.name = id;
-        assert_eq!(producer.init(60_000).await, INVALID_REQUEST);
-    }
+    producer.name = String::new();
+    assert_eq!(producer.init(60_000).await, INVALID_REQUEST);
+    Producer::start(&node.address, &"a long id: ".repeat(100), 4).await;
 }
 
 /// Goal: an open transaction is listed by one node, survives the loss of all nodes, and can be committed through any of them.

@@ -1,10 +1,9 @@
 //! InitProducerId: an id and an epoch for an idempotent or transactional producer.
 
 use flotilla_client::Client;
-use flotilla_client::group_names::escape;
 use flotilla_client::kafka_transactions::{InitTransactionsRequest, TransactionProducer};
 
-use super::transactions::{call_error, refusal_error, write_producer};
+use super::transactions::{call_error, refusal_error, to_stored, write_producer};
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
@@ -32,7 +31,7 @@ pub(super) async fn handle(
         Some(_) if (id, epoch) != NONE && (id < 0 || epoch < 0) => Err(KafkaError::INVALID_REQUEST),
         Some(transactional_id) => {
             let wanted = InitTransactionsRequest {
-                transactional_id: escape(&transactional_id),
+                transactional_id: to_stored(&transactional_id),
                 timeout_ms: u32::try_from(timeout_ms).unwrap_or(0),
                 current: (id >= 0).then_some(TransactionProducer {
                     id: id as u64,

@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use flotilla_client::Client;
-use flotilla_client::group_names::{escape, name_of};
+use flotilla_client::group_names::name_of;
 use flotilla_client::kafka_groups::GroupSummary;
 use flotilla_types::partition_of_key;
 
@@ -40,11 +40,8 @@ pub(in crate::handlers) async fn find(
     };
     let find = |key: &str| {
         let brokers = brokers.as_ref().map_err(ResponseError::clone)?;
-        let node = match kind {
-            TRANSACTION => node_of(brokers, &escape(key)),
-            _ => node_of(brokers, parse_group(key)?.as_str()),
-        };
-        node.ok_or_else(unavailable)
+        // Transactional ids are stored in the same form as group ids.
+        node_of(brokers, parse_group(key)?.as_str()).ok_or_else(unavailable)
     };
     let no_broker = Broker {
         rack: None,

@@ -10,7 +10,7 @@ use flotilla_client::kafka_transactions::{
 };
 use flotilla_client::{Client, ErrorCode};
 
-use super::{call_error, read_id, write_producer};
+use super::{call_error, to_stored, write_producer};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
@@ -33,13 +33,14 @@ const STATES: [&str; 8] = [
 
 pub(super) async fn each(client: &Client, request: &mut Reader, response: &mut Writer) -> Handled {
     let mut described = Vec::new();
-    for transactional_id in distinct(request.array(read_id)?) {
+    for id in distinct(request.array(Reader::string)?) {
+        let transactional_id = to_stored(&id);
         let wanted = DescribeTransactionRequest { transactional_id };
         let (error, found) = match client.kafka_transactions().describe(&wanted).await {
             Ok(found) => (KafkaError(found.refusal as i16), found),
             Err(error) => (call_error(error), DescribeTransactionResponse::default()),
         };
-        described.push((unescape(&wanted.transactional_id), error, found));
+        described.push((id, error, found));
     }
     response.throttle_time();
     response.array(described, |response, (id, error, found)| {

@@ -9,7 +9,7 @@ mod enlist;
 mod offsets;
 mod producers;
 
-use flotilla_client::group_names::escape;
+use flotilla_client::group_names::stored_id;
 use flotilla_client::kafka_transactions::TransactionProducer;
 use flotilla_client::{Client, ClientError};
 
@@ -41,9 +41,16 @@ pub(super) async fn handle(
     }
 }
 
-/// Reads a transactional id, and returns it as the coordinator stores it.
+/// A transactional id as the coordinator stores it. The empty one stays empty, and is refused there.
+pub(super) fn to_stored(id: &str) -> String {
+    match id {
+        "" => String::new(),
+        id => stored_id(id),
+    }
+}
+
 fn read_id(request: &mut Reader) -> Read<String> {
-    Ok(escape(&request.string()?))
+    Ok(to_stored(&request.string()?))
 }
 
 /// A negative id or epoch becomes greater than every valid one.
