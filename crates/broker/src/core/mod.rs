@@ -19,6 +19,7 @@ pub(crate) mod majority;
 pub(crate) mod memory;
 pub(crate) mod metadata;
 pub(crate) mod meters;
+pub(crate) mod name_pattern;
 pub(crate) mod node;
 pub(crate) mod origin;
 pub(crate) mod parts;

@@ -19,7 +19,6 @@ use tonic::{Request, Response, Status};
 
 use super::messages::{assignment_message, knows_topics_of, read_held};
 use super::pattern_rights::note_caller;
-use super::patterns::matcher;
 use super::rebalance::rebalance;
 use super::service::GroupService;
 use crate::api::sessions::{Session, Sessions, read_client_name, read_session_timeout};
@@ -29,6 +28,7 @@ use crate::core::call::{
 };
 use crate::core::compute::compute;
 use crate::core::errors;
+use crate::core::name_pattern::matcher;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 

@@ -9,18 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_compute::{Share, is_abandoned};
-use flotilla_regex_cost::{Case, Estimate};
 use flotilla_state::metadata::{MetadataState, Topic};
 use flotilla_types::TopicId;
-use regex::{Regex, RegexBuilder};
 use tokio::time::timeout_at;
 
+use crate::core::name_pattern::matcher;
 use crate::core::node::Node;
 use crate::core::topic_searches::TopicSearch;
-use crate::limits::SUBSCRIPTION_PATTERN_PROGRAM_BYTES_MAX;
 
-/// Memory that a compiled pattern may take. Bytes.
-const PATTERN_SIZE_MAX: usize = 1 << 20;
 /// A search is brief if it ends this soon after its start.
 const BRIEF: Duration = Duration::from_millis(200);
 
@@ -84,39 +80,4 @@ fn matching(metadata: &MetadataState, pattern: &str) -> Arc<[TopicId]> {
     let topics = metadata.public_topics().take_while(|_| !is_abandoned());
     let topics = topics.filter(|topic| matcher.is_match(topic.name.as_str()));
     topics.map(|topic| topic.id).collect()
-}
-
-/// Compiles a pattern that must match the whole name of a topic.
-pub(super) fn matcher(pattern: &str) -> Result<Regex, String> {
-    // First parsed on its own: an unbalanced closing parenthesis would otherwise end the group that is added
-    // below.
-    let estimate = Estimate::of(pattern, Case::Sensitive)?;
-    if estimate.bytes() > SUBSCRIPTION_PATTERN_PROGRAM_BYTES_MAX {
-        return Err(format!(
-            "it would compile to more than {SUBSCRIPTION_PATTERN_PROGRAM_BYTES_MAX} bytes, which is the limit: use smaller counts in {{}} and fewer classes"
-        ));
-    }
-    RegexBuilder::new(&format!("^(?:{})$", estimate.without_groups()))
-        .size_limit(PATTERN_SIZE_MAX)
-        .build()
-        .map_err(|error| error.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pattern_matches_whole_names() {
-        let matcher = matcher("orders|refunds").unwrap();
-        assert!(matcher.is_match("orders") && matcher.is_match("refunds"));
-        assert!(!matcher.is_match("orders.eu") && !matcher.is_match("old-refunds"));
-    }
-
-    #[test]
-    fn invalid_or_oversized_patterns_are_refused() {
-        for wrong in ["(", "a)(?:b", "[z-a]", "(?<=a)b", "((a{100}){100}){100}"] {
-            assert!(matcher(wrong).is_err(), "{wrong}");
-        }
-    }
 }

@@ -1,6 +1,7 @@
 //! Lists the transactional ids of all coordinators.
 
 use flotilla_protocol::ApiError;
+use flotilla_protocol::group_names::unescape;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::TransactionState;
 use flotilla_protocol::internal::v1::kafka_transactions_client::KafkaTransactionsClient;
@@ -11,15 +12,19 @@ use flotilla_state::groups::transactions::{
     Producer, TransactionPhase, Transactional, TransactionalId,
 };
 use flotilla_state::transaction::Verdict;
+use flotilla_types::ErrorCode;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::TransactionService;
 use super::progress::Progress;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
+use crate::core::compute::{compute, refuse_when_abandoned};
 use crate::core::coordinators::{Listed, Listing, list_coordinated};
+use crate::core::name_pattern::matcher;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::limits::KAFKA_PATTERN_BYTES_MAX;
 
 impl Call for internal::ListTransactionsRequest {
     type Service = TransactionService;
@@ -49,6 +54,16 @@ impl LocalCall for internal::ListTransactionsRequest {
         listed
             .parts
             .retain(|one| node.sees(&origin, Resource::Transaction(&one.transactional_id)));
+        if let Some(age_ms) = self.older_than_ms {
+            let latest_ms = node.now().minus_millis(age_ms).as_millis();
+            listed
+                .parts
+                .retain(|one| one.opened_at_ms.is_some_and(|at_ms| at_ms <= latest_ms));
+        }
+        if !self.id_pattern.is_empty() {
+            let (all, pattern) = (std::mem::take(&mut listed.parts), self.id_pattern);
+            listed.parts = compute(&origin.share(), move || matching(all, &pattern)).await?;
+        }
         Ok(listed.into_response(|mut transactions| {
             transactions.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
             transactions.dedup_by(|a, b| a.transactional_id == b.transactional_id);
@@ -70,7 +85,7 @@ impl Listing for internal::TransactionSummary {
     }
 
     fn request() -> Self::Request {
-        internal::ListTransactionsRequest {}
+        internal::ListTransactionsRequest::default()
     }
 
     async fn ask(
@@ -82,6 +97,29 @@ impl Listing for internal::TransactionSummary {
         let response = client.list(request).await?;
         Ok(Listed::read(response, |response| response.transactions))
     }
+}
+
+fn matching(
+    all: Vec<internal::TransactionSummary>,
+    pattern: &str,
+) -> Result<Vec<internal::TransactionSummary>, ApiError> {
+    let invalid = |reason: String| {
+        let message = format!("the pattern for transactional ids is invalid: {reason}");
+        ApiError::new(ErrorCode::InvalidArgument, message)
+    };
+    if pattern.len() > KAFKA_PATTERN_BYTES_MAX {
+        return Err(invalid(format!(
+            "it has more than {KAFKA_PATTERN_BYTES_MAX} bytes"
+        )));
+    }
+    let (compiled, mut found) = (matcher(pattern).map_err(invalid)?, Vec::new());
+    for one in all {
+        refuse_when_abandoned()?;
+        if compiled.is_match(&unescape(&one.transactional_id)) {
+            found.push(one);
+        }
+    }
+    Ok(found)
 }
 
 /// A transaction whose markers are all stored is shown as ended, even before its `Finish`.

@@ -7,11 +7,11 @@ use flotilla_types::{Generation, TopicName};
 
 use super::led_group::{KafkaCallError, LedGroup};
 use crate::api::groups::pattern_rights::note_caller;
-use crate::api::groups::patterns::matcher;
 use crate::api::groups::rebalance;
 use crate::api::kafka_messages::{partition_messages, read_applicant, read_claim, read_partitions};
 use crate::core::compute::compute;
 use crate::core::errors;
+use crate::core::name_pattern::matcher;
 use crate::core::origin::Origin;
 use crate::limits::{KAFKA_PATTERN_BYTES_MAX, KAFKA_SUBSCRIPTION_BYTES_MAX};
 
