@@ -35,11 +35,14 @@ pub(super) async fn describe(
     let topics = TopicKey::read_all(request, call.field_since(NEVER), Reader::u32)?;
     let mut described = Vec::new();
     for (key, indexes) in merged_distinct(topics.unwrap_or_default()) {
-        let topic = key.name(call, client, KafkaError::of_read).await;
+        let topic = find_topic(call, client, &key).await;
         let mut partitions = Vec::new();
         for index in indexes {
             let producers = match &topic {
-                Ok(topic) => producers_of(client, topic, index).await,
+                Ok((name, count)) if (index as usize) < *count => {
+                    producers_of(client, name, index).await
+                }
+                Ok(_) => Err(KafkaError::UNKNOWN_TOPIC_OR_PARTITION),
                 Err(error) => Err(*error),
             };
             partitions.push((index, producers));
@@ -81,6 +84,18 @@ pub(super) async fn abort(
     });
     response.end();
     Ok(())
+}
+
+/// The name of a topic and the number of its partitions, so that no call is made for those that do not exist.
+async fn find_topic(
+    call: &Call,
+    client: &Client,
+    key: &TopicKey,
+) -> Result<(TopicName, usize), KafkaError> {
+    let name = key.name(call, client, KafkaError::of_read).await?;
+    let described = client.admin().describe_topic(&name).await;
+    let described = described.map_err(|error| KafkaError::of_read(&error))?;
+    Ok((name, described.partitions.len()))
 }
 
 async fn producers_of(
