@@ -1,7 +1,7 @@
 //! Builds record batches.
 
 use bytes::Bytes;
-use flotilla_types::limits::{RECORD_BYTES_MAX, RECORD_HEADERS_MAX};
+use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{Offset, Timestamp};
 
 use crate::error::RecordError;
@@ -63,9 +63,7 @@ impl BatchBuilder {
             value,
             headers,
         };
-        if headers.len() > RECORD_HEADERS_MAX
-            || headers.len() > BATCH_HEADERS_MAX - self.header_count
-        {
+        if headers.len() > BATCH_HEADERS_MAX - self.header_count {
             return Err(fault(RecordError::HeaderCount));
         }
         if record.payload_bytes() > RECORD_BYTES_MAX {

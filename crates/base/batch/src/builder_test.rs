@@ -5,7 +5,7 @@ use flotilla_types::{
     ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
 };
 
-use crate::limits::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
+use crate::limits::{BATCH_BYTES_MAX, BATCH_HEADERS_MAX, BATCH_RECORDS_MAX};
 use crate::samples::{PRODUCER, batch, header};
 use crate::{
     BatchBuilder, BatchError, BatchProducer, Compression, Header, RecordBatch, RecordError,
@@ -125,7 +125,7 @@ fn oversized_record_leaves_the_builder_unchanged() {
     };
     let error = builder.push(NOW, None, None, &[in_header]).unwrap_err();
     assert_eq!(error.code(), ErrorCode::BatchTooLarge);
-    let headers = vec![header("", None); RECORD_HEADERS_MAX + 1];
+    let headers = vec![header("", None); BATCH_HEADERS_MAX + 1];
     let error = builder.push(NOW, None, None, &headers).unwrap_err();
     assert!(matches!(
         error,

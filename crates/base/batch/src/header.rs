@@ -3,7 +3,7 @@
 use flotilla_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 use crate::checksum::{self, ChecksumCheck};
-use crate::limits::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
+use crate::limits::{BATCH_BYTES_MAX, KAFKA_BATCH_RECORDS_MAX};
 use crate::{BatchError, Compression};
 
 pub(crate) const MAGIC: u8 = 2;
@@ -115,7 +115,7 @@ pub(crate) struct BatchHeader {
     pub(crate) base_timestamp: Timestamp,
     pub(crate) max_timestamp: Timestamp,
     pub(crate) producer: Option<BatchProducer>,
-    /// From 1 to [`BATCH_RECORDS_MAX`].
+    /// From 1 to [`KAFKA_BATCH_RECORDS_MAX`].
     pub(crate) record_count: u32,
     /// Number of offsets from the first to the last one. It exceeds the number of records if compaction has removed some.
     pub(crate) offset_count: u32,
@@ -268,13 +268,13 @@ fn decode_attributes(attributes: u16) -> Result<(Compression, TimestampType), Ba
 fn decode_counts(record_count: i32, last_offset_delta: i32) -> Result<(u32, u32), BatchError> {
     let record_count = u32::try_from(record_count)
         .ok()
-        .filter(|&count| count >= 1 && count as usize <= BATCH_RECORDS_MAX)
+        .filter(|&count| count >= 1 && count as usize <= KAFKA_BATCH_RECORDS_MAX)
         .ok_or_else(|| BatchError::RecordCount {
             record_count: record_count.into(),
         })?;
     let offset_count = u32::try_from(i64::from(last_offset_delta) + 1)
         .ok()
-        .filter(|&count| count >= record_count && count as usize <= BATCH_RECORDS_MAX)
+        .filter(|&count| count >= record_count && count as usize <= KAFKA_BATCH_RECORDS_MAX)
         .ok_or(BatchError::LastOffsetDelta {
             last_offset_delta,
             record_count,

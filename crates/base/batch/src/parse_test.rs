@@ -2,7 +2,7 @@ use bytes::{Bytes, BytesMut};
 
 use flotilla_types::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 
-use crate::limits::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
+use crate::limits::{BATCH_BYTES_MAX, KAFKA_BATCH_RECORDS_MAX};
 use crate::samples::{PRODUCER, batch, overwrite};
 use crate::{BatchError, Compression, RecordBatch};
 
@@ -248,11 +248,17 @@ fn transactional_control_and_unknown_attributes_are_refused() {
 
 #[test]
 fn invalid_record_counts_are_refused() {
-    for count in [i32::MIN, -1, 0, BATCH_RECORDS_MAX as i32 + 1, i32::MAX] {
+    for count in [
+        i32::MIN,
+        -1,
+        0,
+        KAFKA_BATCH_RECORDS_MAX as i32 + 1,
+        i32::MAX,
+    ] {
         let error = refuse(57, &count.to_be_bytes());
         assert!(matches!(error, BatchError::RecordCount { .. }), "{error}");
     }
-    let behind_all = BATCH_RECORDS_MAX as i32;
+    let behind_all = KAFKA_BATCH_RECORDS_MAX as i32;
     for last_offset_delta in [i32::MIN, -1, 0, 1, behind_all, i32::MAX] {
         let error = refuse(23, &last_offset_delta.to_be_bytes());
         assert!(

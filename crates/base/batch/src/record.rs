@@ -8,11 +8,12 @@
 //! length prefix, where -1 stands for null.
 
 use bytes::Bytes;
-use flotilla_types::limits::{RECORD_BYTES_MAX, RECORD_HEADERS_MAX};
+use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_types::{Offset, Timestamp};
 
 use crate::cursor::Cursor;
 use crate::error::RecordError;
+use crate::limits::BATCH_HEADERS_MAX;
 use crate::varint;
 
 /// A consumed record.
@@ -94,7 +95,7 @@ impl<'a> RawHeaders<'a> {
     #[inline(always)]
     fn decode(fields: &mut Cursor<'a>) -> Result<Self, RecordError> {
         let count = usize::try_from(fields.varint_i32()?).map_err(|_| RecordError::HeaderCount)?;
-        if count > RECORD_HEADERS_MAX {
+        if count > BATCH_HEADERS_MAX {
             return Err(RecordError::HeaderCount);
         }
         let mut headers = Self {

@@ -31,6 +31,9 @@ pub struct BatchContents {
     pub largest_record_bytes: usize,
     /// Number of records without a key.
     pub keyless_count: u32,
+    /// Number of headers of the record that has the most.
+    pub most_headers: usize,
+    pub min_timestamp: Timestamp,
     /// Maximum timestamp of the records, regardless of the header.
     pub max_timestamp: Timestamp,
 }
@@ -201,12 +204,16 @@ impl RecordBatch {
         let mut contents = BatchContents {
             largest_record_bytes: 0,
             keyless_count: 0,
+            most_headers: 0,
+            min_timestamp: Timestamp::from_millis(i64::MAX),
             max_timestamp: Timestamp::from_millis(i64::MIN),
         };
         self.for_each_record(&bytes, |timestamp, record| {
             let record_bytes = record.payload_bytes();
             contents.largest_record_bytes = contents.largest_record_bytes.max(record_bytes);
             contents.keyless_count += u32::from(record.key.is_none());
+            contents.most_headers = contents.most_headers.max(record.headers.count());
+            contents.min_timestamp = contents.min_timestamp.min(timestamp);
             contents.max_timestamp = contents.max_timestamp.max(timestamp);
             Ok(())
         })?;

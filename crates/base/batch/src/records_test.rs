@@ -232,7 +232,7 @@ fn valid_batch_is_stored_unchanged() {
 
 #[test]
 fn header_counts_out_of_range_are_refused() {
-    for count in [-1, RECORD_HEADERS_MAX as i64 + 1, i64::from(i32::MAX)] {
+    for count in [-1, BATCH_HEADERS_MAX as i64 + 1, i64::from(i32::MAX)] {
         let fields = [&[0, 0, 0, 1, 1], varints(&[count]).as_slice()].concat();
         assert_eq!(fault(&record(&fields)), RecordError::HeaderCount);
     }

@@ -21,7 +21,7 @@ pub const REPLICATION_FACTOR_MAX: u32 = 7;
 pub const RECORD_BYTES_DEFAULT: usize = 1 << 20;
 /// Maximum size of a record that a topic can be configured to allow, in bytes.
 pub const RECORD_BYTES_MAX: usize = 8 << 20;
-/// Maximum number of headers of one record.
+/// Maximum number of headers of one record over HTTP, and while the cluster has nodes of the previous release.
 pub const RECORD_HEADERS_MAX: usize = 256;
 
 /// Number of recent batches that are remembered per producer and partition to detect duplicates. This is also

@@ -6,6 +6,8 @@
 pub enum ErrorReason {
     /// With `UnknownInstance`: every instance that could handle the request is unhealthy.
     NoHealthyInstance,
+    /// With `RecordInvalid`: the timestamp of a record is further from the current time than its topic allows.
+    TimestampOutOfRange,
     /// With `ConfigInvalid`: some nodes run a release without transactions.
     TransactionsUnsupported,
     /// With `Overloaded`: the previous transaction of the producer is still ending.
@@ -21,6 +23,7 @@ pub enum ErrorReason {
 impl ErrorReason {
     const ALL: &'static [Self] = &[
         Self::NoHealthyInstance,
+        Self::TimestampOutOfRange,
         Self::TransactionsUnsupported,
         Self::ConcurrentTransactions,
         Self::InvalidTransactionState,
@@ -32,6 +35,7 @@ impl ErrorReason {
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::NoHealthyInstance => "NO_HEALTHY_INSTANCE",
+            Self::TimestampOutOfRange => "TIMESTAMP_OUT_OF_RANGE",
             Self::TransactionsUnsupported => "TRANSACTIONS_UNSUPPORTED",
             Self::ConcurrentTransactions => "CONCURRENT_TRANSACTIONS",
             Self::InvalidTransactionState => "INVALID_TRANSACTION_STATE",

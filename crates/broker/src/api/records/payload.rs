@@ -23,6 +23,7 @@ use flotilla_types::{
     ErrorCode, MessageId, PartitionIndex, SourcePosition, Timestamp, partition_of_key,
 };
 
+use super::appending::BatchRules;
 use crate::core::compute::failed;
 
 const NO_KEY: &str =
@@ -83,14 +84,15 @@ pub(crate) fn read_message_id(id: &str) -> Result<MessageId, ApiError> {
 pub(crate) async fn to_batch(
     payload: &Payload,
     config: &TopicConfig,
+    rules: BatchRules,
     now: Timestamp,
     share: &Share,
 ) -> Result<RecordBatch, ApiError> {
     match payload {
         Payload::Records(records) => pack(records.records.iter(), config, now),
-        Payload::Batch(bytes) => check(bytes.clone(), config, now, share).await,
+        Payload::Batch(bytes) => check(bytes.clone(), config, rules, now, share).await,
         Payload::Positioned(positioned) => {
-            check(positioned.batch.clone(), config, now, share).await
+            check(positioned.batch.clone(), config, rules, now, share).await
         }
     }
 }
@@ -131,14 +133,23 @@ pub(crate) fn pack<'a>(
 async fn check(
     bytes: Bytes,
     config: &TopicConfig,
+    rules: BatchRules,
     now: Timestamp,
     share: &Share,
 ) -> Result<RecordBatch, ApiError> {
     let batch = RecordBatch::parse(bytes)?;
     let contents = verify(&batch, share).await?;
-    check_record_bytes(contents.largest_record_bytes, config)?;
-    if config.cleanup_policy.compacts() && contents.keyless_count > 0 {
-        return Err(invalid(NO_KEY));
+    rules.check_counts(batch.record_count() as usize, contents.most_headers)?;
+    if let Some(kafka) = rules.kafka {
+        kafka.check_size(batch.len(), &contents, config)?;
+        if kafka.may_refuse(&contents, config, now) {
+            kafka.check_records(&unpack(batch.clone(), share).await?, config, now)?;
+        }
+    } else {
+        check_record_bytes(contents.largest_record_bytes, config)?;
+        if config.cleanup_policy.compacts() && contents.keyless_count > 0 {
+            return Err(invalid(NO_KEY));
+        }
     }
     Ok(stamp(batch.normalized(&contents), config, now))
 }

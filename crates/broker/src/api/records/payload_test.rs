@@ -63,7 +63,7 @@ fn small_records(max_record_bytes: u32) -> TopicConfig {
 }
 
 async fn code_of(payload: &Payload, config: &TopicConfig) -> Option<ErrorCode> {
-    to_batch(payload, config, NOW, &SHARE)
+    to_batch(payload, config, BatchRules::default(), NOW, &SHARE)
         .await
         .err()
         .map(|error| error.code)
@@ -74,9 +74,15 @@ async fn plain_records_keep_order_and_fields_when_packed() {
     let mut dated = record(Some("k"), "two");
     dated.timestamp_ms = Some(77);
     let payload = plain(vec![record(None, "one"), dated]);
-    let batch = to_batch(&payload, &TopicConfig::default(), NOW, &SHARE)
-        .await
-        .unwrap();
+    let batch = to_batch(
+        &payload,
+        &TopicConfig::default(),
+        BatchRules::default(),
+        NOW,
+        &SHARE,
+    )
+    .await
+    .unwrap();
     let records = batch.records().unwrap();
     assert_eq!(records.len(), 2);
     assert_eq!(records[0].timestamp, NOW);
@@ -160,7 +166,9 @@ async fn batch_header_is_normalized_from_its_records() {
     });
     let config = TopicConfig::default();
     assert_eq!(
-        to_batch(&payload, &config, NOW, &SHARE).await.unwrap(),
+        to_batch(&payload, &config, BatchRules::default(), NOW, &SHARE)
+            .await
+            .unwrap(),
         sound
     );
 }

@@ -24,7 +24,7 @@ use futures::future::{BoxFuture, ready};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::appending::{Finished, InFlight, Recipient};
+use super::appending::{BatchRules, Finished, InFlight, Recipient};
 use super::arrival::Arrival;
 use super::forward::Forward;
 use super::produce::ProduceService;
@@ -299,11 +299,13 @@ impl Pipeline {
             return Err(Outcome::Failed(errors::disk_full(self.node.id)));
         }
         let (now, payload) = (self.node.now(), &arrival.payload);
+        let rules = BatchRules::of(arrival, &self.node.state(), located.topic);
         let reading = Submission::read(
             &self.node,
             &self.schemas,
             payload,
             located,
+            rules,
             now,
             &self.share,
         );

@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::appending::OnFull;
+use super::appending::{BatchRules, OnFull};
 use super::fence::Fence;
 use super::intake::Intake;
 use super::paced::{admit_call, throttle_ms};
@@ -77,11 +77,13 @@ impl ProduceService {
         let payload = Payload::Records(v1::PlainRecords {
             records: vec![record],
         });
+        let rules = BatchRules::own(&self.node.state());
         let read = Submission::read(
             &self.node,
             &self.schemas,
             &payload,
             located,
+            rules,
             self.node.now(),
             &origin.share(),
         )

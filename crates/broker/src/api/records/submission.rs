@@ -14,6 +14,7 @@ use flotilla_raft::{AppendError, Appended, Partition, Submitted, Ticket};
 use flotilla_state::partition::{FirstBatchRule, IdentifiedRecord};
 use flotilla_types::{MessageId, Offset, SourcePosition, Term, Timestamp};
 
+use super::appending::BatchRules;
 use super::payload;
 use super::response::{RecordPlace, Stored};
 use super::validation::{SchemasInForce, Unvalidated, validate};
@@ -71,6 +72,7 @@ impl Submission {
         schemas: &SchemasInForce,
         payload: &Payload,
         located: &Located,
+        rules: BatchRules,
         now: Timestamp,
         share: &Share,
     ) -> Result<Self, ApiError> {
@@ -78,7 +80,7 @@ impl Submission {
             node.require_support("source positions").await?;
         }
         let schema = schemas.of_topic(node, located, share).await?;
-        let submission = Self::unpack(payload, &located.config, now, share).await?;
+        let submission = Self::unpack(payload, &located.config, rules, now, share).await?;
         if let Some(schema) = schema {
             validate(&schema, submission.unvalidated(), share).await?;
         }
@@ -88,9 +90,14 @@ impl Submission {
     async fn unpack(
         payload: &Payload,
         config: &TopicConfig,
+        rules: BatchRules,
         now: Timestamp,
         share: &Share,
     ) -> Result<Self, ApiError> {
+        if let Payload::Records(plain) = payload {
+            let headers = plain.records.iter().map(|record| record.headers.len());
+            rules.check_counts(plain.records.len(), headers.max().unwrap_or_default())?;
+        }
         if let Payload::Records(records) = payload
             && config.deduplication_window_ms > 0
             && records
@@ -103,7 +110,7 @@ impl Submission {
             let batch = identified.pack(now)?;
             return Ok(Self::Identified(identified, batch));
         }
-        let batch = payload::to_batch(payload, config, now, share).await?;
+        let batch = payload::to_batch(payload, config, rules, now, share).await?;
         match payload {
             Payload::Positioned(positioned) => {
                 let producer = batch.producer();

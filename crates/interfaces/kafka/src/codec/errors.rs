@@ -28,6 +28,7 @@ impl KafkaError {
     pub(crate) const TOPIC_AUTHORIZATION_FAILED: Self = Self(29);
     pub(crate) const GROUP_AUTHORIZATION_FAILED: Self = Self(30);
     pub(crate) const CLUSTER_AUTHORIZATION_FAILED: Self = Self(31);
+    pub(crate) const INVALID_TIMESTAMP: Self = Self(32);
     pub(crate) const UNSUPPORTED_SASL_MECHANISM: Self = Self(33);
     pub(crate) const UNSUPPORTED_VERSION: Self = Self(35);
     pub(crate) const TOPIC_ALREADY_EXISTS: Self = Self(36);
@@ -73,6 +74,9 @@ impl KafkaError {
     pub(crate) fn of(error: &ClientError) -> Self {
         match error.exceeded_quota() {
             Some(QuotaKind::Partitions) => Self::POLICY_VIOLATION,
+            _ if error.reason() == Some(ErrorReason::TimestampOutOfRange) => {
+                Self::INVALID_TIMESTAMP
+            }
             _ => Self::from(error.code()),
         }
     }

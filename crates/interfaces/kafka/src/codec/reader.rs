@@ -17,6 +17,9 @@ pub(crate) enum ReadError {
     TooManyItems,
 }
 
+/// Kafka accepts no longer string. A replacement character takes three times the memory of its byte.
+const STRING_BYTES_MAX: usize = i16::MAX as usize;
+
 pub(crate) type Read<T> = Result<T, ReadError>;
 
 /// The rest of a request. Flexible versions have other lengths, and tagged fields at the end of each structure.
@@ -107,8 +110,12 @@ impl Reader {
         let Some(length) = self.length(|reader| Ok(reader.i16()?.into()))? else {
             return Ok(None);
         };
-        let text = String::from_utf8(self.take(length)?.into());
-        text.map(Some).map_err(|_| Malformed)
+        // As in Kafka, bytes that are not UTF-8 become replacement characters.
+        let bytes = self.take(length)?;
+        if length > STRING_BYTES_MAX && std::str::from_utf8(&bytes).is_err() {
+            return Err(Malformed);
+        }
+        Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     pub(crate) fn string(&mut self) -> Read<String> {

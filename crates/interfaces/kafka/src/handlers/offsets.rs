@@ -17,8 +17,10 @@ use crate::session::recoveries::recovery_of;
 /// Special timestamps.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-const NEWEST_RECORD: i64 = -3;
+const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
 const NONE: i64 = -1;
 
 /// An offset, and the timestamp of its record if it was looked up by time.
@@ -95,25 +97,71 @@ pub(super) fn place(name: &str, index: i32) -> Result<(TopicName, PartitionIndex
 async fn look_up(client: &Client, name: &str, index: i32, timestamp: i64) -> Found {
     let (topic, partition) = place(name, index)?;
     let spec = match timestamp {
-        LATEST | NEWEST_RECORD => OffsetSpec::Latest,
-        EARLIEST | EARLIEST_LOCAL => OffsetSpec::Earliest,
-        0.. => OffsetSpec::Timestamp(Timestamp::from_millis(timestamp)),
+        LATEST | MAX_TIMESTAMP => OffsetSpec::Latest,
+        EARLIEST | EARLIEST_LOCAL | LATEST_TIERED | EARLIEST_PENDING_UPLOAD => OffsetSpec::Earliest,
+        0.. => return first_since(client, &topic, partition, timestamp).await,
         _ => return Err(KafkaError::UNSUPPORTED_VERSION),
     };
-    let of = |error: ClientError| KafkaError::of_read(&error);
-    let offset = offset_of(client, &topic, partition, spec)
-        .await
-        .map_err(of)?;
-    let offset = match timestamp {
-        0.. => offset,
-        NEWEST_RECORD if offset > Offset::ZERO => Offset::new(offset.get() - 1),
-        NEWEST_RECORD => return Ok((NONE, NONE)),
-        _ => return Ok((offset.get() as i64, NONE)),
+    let offset = offset_of(client, &topic, partition, spec).await;
+    let offset = offset.map_err(|error| KafkaError::of_read(&error))?;
+    match timestamp {
+        MAX_TIMESTAMP => with_max_timestamp(client, &topic, partition, offset).await,
+        // Without tiered storage, a partition has no such offset.
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok((NONE, NONE)),
+        _ => Ok((offset.get() as i64, NONE)),
+    }
+}
+
+/// Bisects the timestamps. The first guess is that of the last record, which is usually right.
+async fn with_max_timestamp(
+    client: &Client,
+    topic: &TopicName,
+    partition: PartitionIndex,
+    end: Offset,
+) -> Found {
+    let Some(last) = end.get().checked_sub(1) else {
+        return Ok((NONE, NONE));
     };
-    // The client wants the time of the record, too.
+    let guess = record_at(client, topic, partition, Offset::new(last)).await;
+    let guess = guess.map_or(0, |(_, timestamp)| timestamp.max(0));
+    let mut best = first_since(client, topic, partition, guess).await?;
+    // No record is later than `high`.
+    let (mut high, mut is_first) = (i64::MAX, true);
+    while best.0 != NONE && (0..high).contains(&best.1) {
+        let probe = best.1 + 1 + if is_first { 0 } else { (high - best.1 - 1) / 2 };
+        is_first = false;
+        match first_since(client, topic, partition, probe).await? {
+            found if found.1 >= probe => best = found,
+            _ => high = probe - 1,
+        }
+    }
+    Ok(best)
+}
+
+/// The first record whose timestamp is at least this one.
+async fn first_since(
+    client: &Client,
+    topic: &TopicName,
+    partition: PartitionIndex,
+    timestamp: i64,
+) -> Found {
+    let spec = OffsetSpec::Timestamp(Timestamp::from_millis(timestamp));
+    let offset = offset_of(client, topic, partition, spec).await;
+    let offset = offset.map_err(|error| KafkaError::of_read(&error))?;
+    record_at(client, topic, partition, offset).await
+}
+
+/// The first record from this offset on.
+async fn record_at(
+    client: &Client,
+    topic: &TopicName,
+    partition: PartitionIndex,
+    offset: Offset,
+) -> Found {
+    let of = |error: ClientError| KafkaError::of_read(&error);
     let options = FetchOptions {
         records_max: 1,
-        ..FetchOptions::new(topic, partition, OffsetSpec::Offset(offset))
+        ..FetchOptions::new(topic.clone(), partition, OffsetSpec::Offset(offset))
     };
     let stale = StaleReads::default();
     let fetched = stale.observe(client.fetch(options)).await.map_err(of)?;

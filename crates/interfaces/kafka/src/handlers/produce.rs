@@ -16,6 +16,7 @@ use super::topic_key::{Partitions, TopicKey};
 use super::{Call, FatalRequestError, Outcome};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
+use crate::codec::writer::Writer;
 use crate::session::produce_order::Turn;
 use crate::session::throttle::produce_debt;
 
@@ -23,6 +24,8 @@ use crate::session::throttle::produce_debt;
 const TOPIC_ID_SINCE: i16 = 13;
 /// Without credentials, each of this many topics and partitions gets an error. With more, the connection is closed.
 const UNAUTHENTICATED_ITEMS_MAX: usize = 64;
+/// The least timeout with `acks` 0 or 1.
+const LEADER_ACK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Instead of an offset or a time.
 const ABSENT: i64 = -1;
 const BEHIND_FAILED_BATCH: &str = "the batch was not stored, because an earlier batch for its partition has failed: \
@@ -72,7 +75,7 @@ pub(super) async fn send(
         Ok(partition)
     })?
     .unwrap_or_default();
-    let timeout = Duration::from_millis(timeout_ms.max(1) as u64);
+    let timeout = timeout_of(acks, timeout_ms);
     let items: usize = topics.iter().map(|(_, batches)| 1 + batches.len()).sum();
     if items > UNAUTHENTICATED_ITEMS_MAX && !call.session.has_entered() {
         call.client().await?;
@@ -98,6 +101,15 @@ pub(super) async fn send(
     };
     let topics = append_all(call, appender, topics, timeout, request_error).await;
     Ok(Sent { acks, topics })
+}
+
+/// In Kafka, the timeout is the time to wait for followers, so clients that do not ask for that may send any value.
+fn timeout_of(acks: i16, timeout_ms: i32) -> Duration {
+    let timeout = Duration::from_millis(timeout_ms.max(1) as u64);
+    match acks {
+        0 | 1 => timeout.max(LEADER_ACK_TIMEOUT),
+        _ => timeout,
+    }
 }
 
 /// Passes all batches that are not refused here to the broker, in one call.
@@ -206,6 +218,23 @@ fn log_start_of(receipt: &Result<AppendReceipt, ApiError>) -> Option<Offset> {
     }
 }
 
+/// The position and the reason of each record for which the batch was refused.
+fn refused_records_of(receipt: &Result<AppendReceipt, ApiError>) -> Vec<(u32, String)> {
+    let Err(error) = receipt else {
+        return Vec::new();
+    };
+    let records = error.refused_records().iter();
+    records
+        .map(|one| (one.position, one.message.clone()))
+        .collect()
+}
+
+fn write_refused_record(response: &mut Writer, (position, message): (u32, String)) {
+    response.i32(position as i32);
+    response.error_message(Some(&message));
+    response.end();
+}
+
 impl Sent {
     /// Waits until everything is stored or refused.
     pub(super) async fn outcome(self, call: &Call) -> Outcome {
@@ -215,16 +244,16 @@ impl Sent {
         for (topic, batches) in self.topics {
             let mut partitions = Vec::with_capacity(batches.len());
             for (index, turn, sent) in batches {
-                let (log_start, stored) = match sent {
+                let (details, stored) = match sent {
                     Ok(sent) => {
                         let receipt = sent.wait().await;
-                        let log_start = log_start_of(&receipt);
-                        (log_start, receipt.map_err(|error| refused(error.into())))
+                        let details = (log_start_of(&receipt), refused_records_of(&receipt));
+                        (details, receipt.map_err(|error| refused(error.into())))
                     }
-                    Err(refused) => (None, Err(refused)),
+                    Err(refused) => ((None, Vec::new()), Err(refused)),
                 };
                 turns.push((turn, stored.as_ref().err().map(|error| error.code)));
-                partitions.push((index, stored, log_start));
+                partitions.push((index, stored, details));
             }
             topics.push((topic, partitions));
         }
@@ -244,7 +273,7 @@ impl Sent {
         TopicKey::write_all(
             &mut response,
             topics,
-            |response, (index, stored, log_start)| {
+            |response, (index, stored, (log_start, records))| {
                 response.i32(index);
                 let refused = stored.as_ref().err();
                 response.i16(refused.map_or(KafkaError::NONE, |refused| refused.code).0);
@@ -256,7 +285,7 @@ impl Sent {
                     response.i64(log_start.map_or(ABSENT, |offset| offset.get() as i64));
                 }
                 if call.version >= 8 {
-                    response.empty_array(); // refused records
+                    response.array(records, write_refused_record);
                     response.error_message(refused.map(|refused| refused.message.as_str()));
                 }
                 response.end();

@@ -175,7 +175,8 @@ pub(in crate::handlers) async fn read_offsets(
             .into_iter()
             .map(|(partition, offset, epoch, metadata)| {
                 let topic_id = match id_with(&topic, partition) {
-                    Ok(_) if metadata.len() > OFFSET_METADATA_BYTES_MAX => {
+                    // Kafka counts the characters of a Java string.
+                    Ok(_) if metadata.encode_utf16().count() > OFFSET_METADATA_BYTES_MAX => {
                         return (partition, Some(KafkaError::OFFSET_METADATA_TOO_LARGE));
                     }
                     Err(error) => return (partition, Some(error)),
