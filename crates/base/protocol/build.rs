@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../../proto";
-const FILES: [&str; 28] = [
+const FILES: [&str; 29] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -28,6 +28,7 @@ const FILES: [&str; 28] = [
     "flotilla/internal/v1/caller.proto",
     "flotilla/internal/v1/history.proto",
     "flotilla/internal/v1/kafka_groups.proto",
+    "flotilla/internal/v1/markers.proto",
     "flotilla/internal/v1/metadata_link.proto",
     "flotilla/internal/v1/peer.proto",
     "flotilla/internal/v1/quota_link.proto",

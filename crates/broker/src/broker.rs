@@ -20,7 +20,7 @@ use crate::api::cluster::{NodeReporter, confirmed_metadata_leader};
 use crate::api::{Api, services, transactions};
 use crate::controllers::{
     audit_writer, clocks, compaction, coordinators, format_level, joining, kafka_address,
-    leader_balance, metadata_members, moves, reconcile, retention, upkeep, zone,
+    leader_balance, metadata_members, moves, open_transactions, reconcile, retention, upkeep, zone,
 };
 use crate::core::audit::AuditLog;
 use crate::core::config::BrokerConfig;
@@ -65,6 +65,7 @@ impl Broker {
         tasks.spawn(clocks::run(node.clone()));
         tasks.spawn(retention::run(node.clone(), api.jobs.clone()));
         tasks.spawn(compaction::run(node.clone()));
+        tasks.spawn(open_transactions::run(node.clone(), api.transactions.clone()));
         tasks.spawn(leader_balance::run(node.clone()));
         tasks.spawn(crate::controllers::lagging::run(node.clone()));
         tasks.spawn(moves::run(node.clone()));

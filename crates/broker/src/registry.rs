@@ -8,6 +8,7 @@ use flotilla_protocol::internal::v1::kafka_groups_server::{KafkaGroups, KafkaGro
 use flotilla_protocol::internal::v1::kafka_transactions_server::{
     KafkaTransactions, KafkaTransactionsServer,
 };
+use flotilla_protocol::internal::v1::marker_link_server::{MarkerLink, MarkerLinkServer};
 use flotilla_protocol::internal::v1::metadata_link_server::{MetadataLink, MetadataLinkServer};
 use flotilla_protocol::internal::v1::quota_link_server::{QuotaLink, QuotaLinkServer};
 use flotilla_protocol::internal::v1::schedule_link_server::{ScheduleLink, ScheduleLinkServer};
@@ -26,6 +27,7 @@ use flotilla_protocol::v1::manifests_server::{Manifests, ManifestsServer};
 use flotilla_protocol::v1::metadata_server::{Metadata, MetadataServer};
 use flotilla_protocol::v1::owners_server::{Owners, OwnersServer};
 use flotilla_protocol::v1::produce_server::Produce;
+use flotilla_protocol::v1::producers_server::{Producers, ProducersServer};
 use flotilla_protocol::v1::quotas_server::{Quotas, QuotasServer};
 use flotilla_protocol::v1::recoveries_server::{Recoveries, RecoveriesServer};
 use flotilla_protocol::v1::replica_admin_server::{ReplicaAdmin, ReplicaAdminServer};
@@ -51,6 +53,7 @@ use crate::api::jobs::JobService;
 use crate::api::manifests::ManifestService;
 use crate::api::metadata::{MetadataLinkService, MetadataService};
 use crate::api::owners::OwnerService;
+use crate::api::producers::ProducerService;
 use crate::api::quotas::QuotaService;
 use crate::api::records::{
     FetchResponses, FetchRoute, FetchService, ProduceResponses, ProduceService,
@@ -137,6 +140,14 @@ services! {
         type FetchStream = FetchResponses;
         fn fetch(v1::FetchRequest) -> FetchResponses;
         fn list_offsets(v1::ListOffsetsRequest) -> v1::ListOffsetsResponse;
+    }
+
+    Producers in ProducersServer for Clients, ProducerService = |api| ProducerService::new(api.node.clone()) => {
+        fn describe_producers(v1::DescribeProducersRequest) -> v1::DescribeProducersResponse;
+    }
+
+    MarkerLink in MarkerLinkServer for Nodes, ProducerService = |api| ProducerService::new(api.node.clone()) => {
+        fn store_marker(internal::StoreMarkerRequest) -> internal::StoreMarkerResponse;
     }
 
     TopicAdmin in TopicAdminServer for Clients, TopicService = |api| TopicService::new(api.node.clone()) => {

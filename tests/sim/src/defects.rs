@@ -86,6 +86,12 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::SnapshotOfLatest => &["dense", "replica-equality"],
         Defect::CommitUnfenced => &["old-generation"],
         Defect::DropDeletions => &["dense", "durable-reads", "int-poll-skip", "poll-skip"],
+        Defect::ServeAborted
+        | Defect::ServeOpen
+        | Defect::AppendAfterMarker
+        | Defect::ForgetTransactions
+        | Defect::CompactAborted => &["aborted-read", "torn-transaction"],
+        Defect::IgnoreExpectedOffset => &["conditional-append"],
         Defect::OvertakeRefused => &["send-order"],
         Defect::ForeignClusterAccepted => &["invented-read", "survivor-changed"],
         Defect::EmptyDiskVotes | Defect::OldCopyTrusted => {

@@ -91,6 +91,19 @@ impl BatchBuilder {
     /// Finishes the batch, with base offset 0 and without a leader epoch. The records are stored uncompressed
     /// if compression does not make them smaller.
     pub fn build(self, producer: Option<BatchProducer>) -> Result<RecordBatch, BatchError> {
+        self.finish(producer, false)
+    }
+
+    /// Like [`build`](Self::build), for records that belong to the transaction of their producer.
+    pub fn build_transactional(self, producer: BatchProducer) -> Result<RecordBatch, BatchError> {
+        self.finish(Some(producer), true)
+    }
+
+    fn finish(
+        self,
+        producer: Option<BatchProducer>,
+        is_transactional: bool,
+    ) -> Result<RecordBatch, BatchError> {
         let Some((base_timestamp, max_timestamp)) = self.timestamps else {
             return Err(BatchError::RecordCount { record_count: 0 });
         };
@@ -101,6 +114,7 @@ impl BatchBuilder {
             leader_epoch: None,
             compression,
             timestamp_type: TimestampType::Create,
+            is_transactional,
             base_timestamp,
             max_timestamp,
             producer,

@@ -210,3 +210,25 @@ fn out_of_range_producer_is_refused() {
         assert!(matches!(error, BatchError::Producer { .. }), "{error}");
     }
 }
+
+#[test]
+fn transactional_attribute_needs_a_producer_and_can_be_cleared() {
+    let mut builder = BatchBuilder::new(Compression::None);
+    let pushed = builder.push(Timestamp::from_millis(1), None, Some(b"v"), &[]);
+    pushed.unwrap();
+    let producer = BatchProducer {
+        id: ProducerId::new(7),
+        epoch: ProducerEpoch::new(1),
+        base_sequence: Sequence::new(0),
+    };
+    let batch = builder.clone().build_transactional(producer).unwrap();
+    let parsed = RecordBatch::parse(batch.as_bytes().clone()).unwrap();
+    assert!(parsed.is_transactional());
+    let plain = builder.build(Some(producer)).unwrap();
+    assert_eq!(parsed.without_transaction(), plain);
+
+    let mut anonymous = batch.as_bytes().to_vec();
+    anonymous[43..57].fill(0xff);
+    let error = RecordBatch::parse_trusted(anonymous.into()).unwrap_err();
+    assert!(matches!(error, BatchError::Attributes { .. }), "{error}");
+}

@@ -1,4 +1,4 @@
-//! A record batch without records, which moves a consumer past offsets that compaction has removed.
+//! A record batch without records, which moves a consumer past offsets of removed or aborted records.
 //!
 //! Kafka Connect and Kafka Streams read a compacted topic until their position is at its end. If the last records were
 //! tombstones that have expired, no stored batch takes them there.

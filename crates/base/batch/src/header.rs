@@ -112,6 +112,8 @@ pub(crate) struct BatchHeader {
     pub(crate) leader_epoch: Option<LeaderEpoch>,
     pub(crate) compression: Compression,
     pub(crate) timestamp_type: TimestampType,
+    /// Only a batch with a producer is transactional.
+    pub(crate) is_transactional: bool,
     pub(crate) base_timestamp: Timestamp,
     pub(crate) max_timestamp: Timestamp,
     pub(crate) producer: Option<BatchProducer>,
@@ -180,8 +182,13 @@ impl BatchHeader {
     }
 
     fn decode_fields(header: &[u8; Self::BYTES]) -> Result<Self, BatchError> {
-        let (compression, timestamp_type) =
-            decode_attributes(u16::from_be_bytes(field(header, 21)))?;
+        let attributes = u16::from_be_bytes(field(header, 21));
+        let (compression, timestamp_type) = decode_attributes(attributes)?;
+        let is_transactional = attributes & TRANSACTIONAL_BIT != 0;
+        let producer_id = i64::from_be_bytes(field(header, 43));
+        if is_transactional && producer_id < 0 {
+            return Err(BatchError::Attributes { attributes });
+        }
         let (record_count, offset_count) = decode_counts(
             i32::from_be_bytes(field(header, 57)),
             i32::from_be_bytes(field(header, 23)),
@@ -191,10 +198,11 @@ impl BatchHeader {
             leader_epoch: decode_leader_epoch(i32::from_be_bytes(field(header, 12)))?,
             compression,
             timestamp_type,
+            is_transactional,
             base_timestamp: Timestamp::from_millis(i64::from_be_bytes(field(header, 27))),
             max_timestamp: Timestamp::from_millis(i64::from_be_bytes(field(header, 35))),
             producer: decode_producer(
-                i64::from_be_bytes(field(header, 43)),
+                producer_id,
                 i16::from_be_bytes(field(header, 51)),
                 i32::from_be_bytes(field(header, 53)),
             )?,
@@ -209,6 +217,9 @@ impl BatchHeader {
         let mut attributes = u16::from(self.compression.codec());
         if self.timestamp_type == TimestampType::LogAppend {
             attributes |= LOG_APPEND_TIME_BIT;
+        }
+        if self.is_transactional {
+            attributes |= TRANSACTIONAL_BIT;
         }
         let (id, epoch, sequence) = encode_producer(self.producer);
         put(batch, 0, self.base_offset.get().to_be_bytes());
@@ -252,7 +263,7 @@ fn put<const N: usize>(batch: &mut [u8], start: usize, field: [u8; N]) {
 }
 
 fn decode_attributes(attributes: u16) -> Result<(Compression, TimestampType), BatchError> {
-    if attributes & !(CODEC_BITS | LOG_APPEND_TIME_BIT) != 0 {
+    if attributes & !(CODEC_BITS | LOG_APPEND_TIME_BIT | TRANSACTIONAL_BIT) != 0 {
         return Err(BatchError::Attributes { attributes });
     }
     let codec = (attributes & CODEC_BITS) as u8;

@@ -16,7 +16,7 @@
 //! Compaction removes records from stored batches ([`RecordBatch::retain`]). The others keep their offsets, so such a batch
 //! has gaps. Producers cannot send one.
 //!
-//! Not supported: transactions (batches with their attribute bits are refused), and older message formats.
+//! Not supported: control batches, and older message formats. A transaction ends with a log entry that is not a batch.
 
 mod builder;
 mod checksum;

@@ -238,8 +238,8 @@ fn unknown_codecs_are_refused() {
 }
 
 #[test]
-fn transactional_control_and_unknown_attributes_are_refused() {
-    for bit in 4..16 {
+fn control_and_unknown_attributes_are_refused() {
+    for bit in 5..16 {
         let error = refuse(21, &(1_u16 << bit).to_be_bytes());
         assert!(matches!(error, BatchError::Attributes { .. }), "{error}");
         assert_eq!(error.code(), ErrorCode::BatchMalformed);

@@ -146,6 +146,23 @@ impl RecordBatch {
         self.header.producer
     }
 
+    /// Whether the records belong to a transaction. Such a batch has a producer.
+    pub const fn is_transactional(&self) -> bool {
+        self.header.is_transactional
+    }
+
+    /// The batch without the transactional attribute, for readers that refuse it and for copies of committed records.
+    #[must_use]
+    pub fn without_transaction(self) -> Self {
+        if !self.header.is_transactional {
+            return self;
+        }
+        self.with_header(BatchHeader {
+            is_transactional: false,
+            ..self.header
+        })
+    }
+
     /// Appends the batch to `out` with the given base offset and leader epoch. The checksum does not cover
     /// these fields and stays valid.
     pub fn stamp_into(&self, base_offset: Offset, leader_epoch: LeaderEpoch, out: &mut BytesMut) {

@@ -73,6 +73,18 @@ defects! {
     IgnoreFence = "ignore-fence",
     /// Compaction removes deletions at once, so that consumers miss them.
     DropDeletions = "drop-deletions",
+    /// Readers of committed records get aborted batches.
+    ServeAborted = "serve-aborted",
+    /// The last stable offset passes open transactions.
+    ServeOpen = "serve-open",
+    /// A batch is appended after the marker of its transaction.
+    AppendAfterMarker = "append-after-marker",
+    /// A restart loses the open transactions of partitions.
+    ForgetTransactions = "forget-transactions",
+    /// Compaction treats aborted records like committed ones.
+    CompactAborted = "compact-aborted",
+    /// A conditional append ignores its condition.
+    IgnoreExpectedOffset = "ignore-expected-offset",
     /// A leader appends the later batches of a stream after it has refused an earlier one.
     OvertakeRefused = "overtake-refused",
     /// A node accepts a peer whose data belongs to another cluster with the same name.

@@ -12,6 +12,7 @@ pub(crate) mod kafka_messages;
 pub(crate) mod manifests;
 pub(crate) mod metadata;
 pub(crate) mod owners;
+pub(crate) mod producers;
 pub(crate) mod quotas;
 pub(crate) mod records;
 pub(crate) mod recoveries;

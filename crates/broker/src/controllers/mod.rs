@@ -13,6 +13,7 @@ pub(crate) mod leader_balance;
 mod led;
 pub(crate) mod metadata_members;
 pub(crate) mod moves;
+pub(crate) mod open_transactions;
 pub(crate) mod quotas;
 pub(crate) mod reconcile;
 pub(crate) mod retention;

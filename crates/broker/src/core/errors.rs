@@ -1,7 +1,7 @@
 //! Converts internal errors to API errors, with advice for the user.
 
 use flotilla_config::QuotaKind;
-use flotilla_protocol::{ApiError, OffsetRange};
+use flotilla_protocol::{ApiError, ErrorReason, OffsetRange};
 use flotilla_raft::{AppendError, ProposeError, ReadError};
 use flotilla_state::groups::{GroupRejection, JobRejection};
 use flotilla_state::metadata::{MetadataRejection, PlanError, WorkKind};
@@ -50,7 +50,13 @@ pub(crate) fn may_go_elsewhere(error: &AppendError) -> bool {
             | Rejection::OwnersFull
             | Rejection::TrimBeyondEnd { .. }
             | Rejection::NothingToCompact
-            | Rejection::OtherCompaction,
+            | Rejection::OtherCompaction
+            | Rejection::TransactionUnknown { .. }
+            | Rejection::TransactionEnded { .. }
+            | Rejection::OutsideTransaction { .. }
+            | Rejection::EarlierTransactionOpen { .. }
+            | Rejection::TransactionsFull
+            | Rejection::UnexpectedOffset { .. },
         ) => false,
     }
 }
@@ -101,12 +107,35 @@ fn from_rejection(rejection: Rejection) -> ApiError {
         Rejection::ProducerForgotten { .. } => {
             "check whether the records are stored, and restart with a new producer id"
         }
+        Rejection::TransactionUnknown { .. } | Rejection::TransactionEnded { .. } => {
+            "write the records in a new transaction"
+        }
+        Rejection::OutsideTransaction { .. } => "commit or abort the transaction first",
+        Rejection::EarlierTransactionOpen { .. } | Rejection::TransactionsFull => "retry later",
+        Rejection::UnexpectedOffset { .. } => "read the new records, and decide again",
         Rejection::NothingToCompact => "write records first",
         Rejection::TrimBeyondEnd { .. } => {
             "use an offset between the log start offset and the high watermark"
         }
     };
-    ApiError::new(rejection.code(), format!("{rejection}: {advice}"))
+    let error = ApiError::new(rejection.code(), format!("{rejection}: {advice}"));
+    match rejection {
+        Rejection::TransactionUnknown { .. }
+        | Rejection::TransactionEnded { .. }
+        | Rejection::OutsideTransaction { .. } => {
+            error.with_reason(ErrorReason::InvalidTransactionState)
+        }
+        Rejection::EarlierTransactionOpen { .. } => {
+            error.with_reason(ErrorReason::ConcurrentTransactions)
+        }
+        Rejection::UnexpectedOffset { log_start, end, .. } => error
+            .with_reason(ErrorReason::UnexpectedOffset)
+            .with_offsets(OffsetRange {
+                log_start,
+                high_watermark: end,
+            }),
+        _ => error,
+    }
 }
 
 pub(crate) fn from_plan(error: &PlanError) -> ApiError {

@@ -17,7 +17,7 @@
 //! | `node` | opens, bootstraps, rebuilds and deletes the groups of this node, and maintains them |
 //! | `peer` | the connections between nodes, and their protocol |
 //! | `replica` | the replicas of all three kinds, and changes of their membership |
-//! | `partition` | the replica of a partition: appends, fencing, retention and compaction |
+//! | `partition` | the replica of a partition: appends, fencing, transactions, retention and compaction |
 //! | `group` | one Raft group of any kind: proposals, leadership and quiescence |
 //! | `positions` | reads records by offset, and converts between offsets and log indexes |
 //! | `machine` | the state machines of openraft |
@@ -52,7 +52,7 @@ pub use group::{Lag, Leadership, ProposeError, ReplicaProgress};
 pub use node::{GroupKind, GroupSpec, OpenGroupError, Opened, RaftNode};
 pub use node::{LedGroup, ReplicaState};
 pub use partition::{
-    AppendChain, AppendError, Appended, CompactionError, CompactionPlan, Fenced, Partition,
+    AppendChain, AppendError, AppendTerms, Appended, CompactionError, CompactionPlan, Ends, Fenced, Isolation, Partition,
     Submitted, Ticket,
 };
 pub use peer::{

@@ -7,6 +7,7 @@
 //! | installation | `l` | log id up to which an installed checkpoint stands for the log | when one is installed; rewritten | with the group |
 //! | offset index | `i` base offset u64 | log index u64, largest record timestamp so far i64, time of append i64 | once, at apply | when its records are purged |
 //! | rewritten records | `k` run u64, first offset u64 | as in the offset index, with the entry that has them | at apply | when a later run has ended |
+//! | aborted transaction | `t` end offset u64, index of the marker u64 | producer u64, first offset u64, offset below which no later abort has records u64 | once, at apply | when its marker is purged |
 //! | rejected append | `x` index u64 | empty | once, at apply | when the entry is purged |
 //! | parked or new replica | `p` group u64, under the metadata group | its stage | when a replica is found damaged, or is opened after its group; rewritten | when it is rebuilt, dropped or removed |
 //! | exclusion | `e` group u64, under the metadata group | log id of the membership that does without this node | when a replica is emptied or dropped; rewritten | when it knows a younger membership, or the group is removed |
@@ -20,7 +21,8 @@
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes};
-use flotilla_types::{FoundingId, LogIndex, NodeId, Offset, RaftGroupId, Timestamp};
+use flotilla_state::partition::AbortedTransaction;
+use flotilla_types::{FoundingId, LogIndex, NodeId, Offset, ProducerId, RaftGroupId, Timestamp};
 
 use crate::codec::{DecodeError, FORMAT, Reader, Writer};
 use crate::type_config::{RaftLogId, StoredMembership};
@@ -34,6 +36,7 @@ const CHECKPOINT: u8 = b'c';
 const OFFSET_INDEX: u8 = b'i';
 const REJECTED: u8 = b'x';
 const REWRITTEN: u8 = b'k';
+const ABORTED: u8 = b't';
 const PARKED: u8 = b'p';
 const EXCLUSION: u8 = b'e';
 const ADDRESS: u8 = b'n';
@@ -67,6 +70,48 @@ pub(crate) fn decode_rewritten(key: &[u8], value: &[u8]) -> Option<(u64, IndexRo
     // Behind the run, the key has the form of an index row.
     let row = IndexRow::decode(key.get(8..)?, value)?;
     Some((run, row))
+}
+
+/// Key and value of the row.
+pub(crate) fn encode_aborted(aborted: &AbortedTransaction) -> (Vec<u8>, Bytes) {
+    let mut value = Vec::with_capacity(24);
+    value.put_u64(aborted.producer.get());
+    value.put_u64(aborted.first_offset.get());
+    value.put_u64(aborted.decided_to.get());
+    (aborted_key(aborted.end_offset, aborted.marker), value.into())
+}
+
+pub(crate) fn decode_aborted(key: &[u8], value: &[u8]) -> Option<AbortedTransaction> {
+    let (&[end_offset, marker], []) = key.get(1..)?.as_chunks::<8>() else {
+        return None;
+    };
+    let (&[producer, first_offset, decided_to], []) = value.as_chunks::<8>() else {
+        return None;
+    };
+    let offset = |bytes| Offset::new(u64::from_be_bytes(bytes));
+    Some(AbortedTransaction {
+        producer: ProducerId::new(u64::from_be_bytes(producer)),
+        first_offset: offset(first_offset),
+        end_offset: offset(end_offset),
+        marker: LogIndex::new(u64::from_be_bytes(marker)),
+        decided_to: offset(decided_to),
+    })
+}
+
+/// The aborts whose markers come after the record at `offset`.
+pub(crate) fn aborted_keys_after(offset: Offset) -> Range<Vec<u8>> {
+    positioned(ABORTED, offset.advance(1).get())..vec![ABORTED + 1]
+}
+
+/// The aborts whose markers are at most the entry `index`, after which the partition ends at `end_offset`.
+pub(crate) fn aborted_keys_through(index: LogIndex, end_offset: Offset) -> Range<Vec<u8>> {
+    vec![ABORTED]..aborted_key(end_offset, index.next())
+}
+
+fn aborted_key(end_offset: Offset, marker: LogIndex) -> Vec<u8> {
+    let mut key = positioned(ABORTED, end_offset.get());
+    key.put_u64(marker.get());
+    key
 }
 
 /// Stored under the metadata group, because the rows of the parked group itself are deleted during the rebuild.
@@ -216,6 +261,23 @@ mod tests {
         assert!(key < rewritten_key(8, Offset::ZERO));
         assert!(rewritten_keys_before(8).contains(&key));
         assert!(!rewritten_keys_before(7).contains(&key));
+    }
+
+    #[test]
+    fn aborted_rows_are_found_by_offset_and_deleted_by_marker() {
+        let aborted = AbortedTransaction {
+            producer: ProducerId::new(5),
+            first_offset: Offset::new(290),
+            end_offset: Offset::new(300),
+            marker: LogIndex::new(17),
+            decided_to: Offset::new(295),
+        };
+        let (key, value) = encode_aborted(&aborted);
+        assert_eq!(decode_aborted(&key, &value), Some(aborted));
+        assert!(aborted_keys_after(Offset::new(299)).contains(&key));
+        assert!(!aborted_keys_after(Offset::new(300)).contains(&key));
+        let through = |index| aborted_keys_through(LogIndex::new(index), Offset::new(300));
+        assert!(through(17).contains(&key) && !through(16).contains(&key));
     }
 
     #[test]

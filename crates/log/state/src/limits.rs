@@ -27,6 +27,8 @@ pub const PRODUCER_EXPIRY_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 pub const PRODUCER_EPOCH_MAX: u16 = (1 << 15) - 1;
 /// Maximum number of job owners whose producers one partition remembers.
 pub const PARTITION_OWNERS_MAX: usize = 1_000;
+/// Maximum number of transactions that are open in one partition.
+pub const PARTITION_TRANSACTIONS_MAX: usize = 1_000;
 
 /// Maximum number of message ids that one partition remembers. While this number is reached, the partition
 /// refuses records with a new message id.

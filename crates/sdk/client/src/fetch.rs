@@ -88,6 +88,7 @@ impl FetchOptions {
             max_records: Some(self.records_max as u64),
             no_forward: self.replica.is_some(),
             accepts_gaps: true,
+            accepts_transactional: true,
             ..v1::FetchRequest::default()
         }
     }

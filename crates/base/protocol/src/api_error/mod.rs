@@ -52,7 +52,7 @@ pub enum ErrorFacts {
     None,
     /// With `NotLeader`.
     Leader(LeaderHint),
-    /// With `OffsetOutOfRange` and `UnknownProducer`.
+    /// With `OffsetOutOfRange`, `UnknownProducer`, and the `VersionConflict` of a conditional append.
     Offsets(OffsetRange),
 }
 

@@ -18,6 +18,8 @@ pub enum ErrorReason {
     NotInTransaction,
     /// With `ProducerFenced`: the transactional id is unknown, or has another producer id.
     UnknownTransactionalId,
+    /// With `VersionConflict`: the partition does not end at the offset that a conditional append expects.
+    UnexpectedOffset,
 }
 
 impl ErrorReason {
@@ -29,6 +31,7 @@ impl ErrorReason {
         Self::InvalidTransactionState,
         Self::NotInTransaction,
         Self::UnknownTransactionalId,
+        Self::UnexpectedOffset,
     ];
 
     /// The reason as text, as sent and printed.
@@ -41,6 +44,7 @@ impl ErrorReason {
             Self::InvalidTransactionState => "INVALID_TRANSACTION_STATE",
             Self::NotInTransaction => "NOT_IN_TRANSACTION",
             Self::UnknownTransactionalId => "UNKNOWN_TRANSACTIONAL_ID",
+            Self::UnexpectedOffset => "UNEXPECTED_OFFSET",
         }
     }
 

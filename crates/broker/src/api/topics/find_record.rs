@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
 use flotilla_protocol::{ApiError, v1};
+use flotilla_raft::Isolation;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, Offset, PartitionIndex, TopicName};
 use tokio::time::{Instant, timeout_at};
@@ -72,9 +73,8 @@ async fn find(
     let settled = partition.wait_settled().await;
     settled.map_err(|error| errors::from_append(&error))?;
     let start = node.log_start(&partition, located.topic).await?;
-    let found = partition
-        .first_record(start.max(Offset::new(request.offset)))
-        .await;
+    let start = start.max(Offset::new(request.offset));
+    let found = Isolation::Committed.first_record(&partition, start).await;
     let record = found
         .map_err(errors::from_read)?
         .map(|(offset, appended_at)| v1::FoundRecord {

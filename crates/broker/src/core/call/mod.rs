@@ -26,7 +26,7 @@ pub(crate) use coordinator::{
 };
 pub(crate) use dispatcher::{Dispatcher, route};
 pub(crate) use local::{Local, LocalCall};
-pub(crate) use partition_leader::{LeaderCall, ToPartitionLeader};
+pub(crate) use partition_leader::{LeaderCall, ToPartitionLeader, call_leader};
 
 /// A gRPC call. It is implemented on the type of the request.
 pub(crate) trait Call: Sized + Send + 'static {

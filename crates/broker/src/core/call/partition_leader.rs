@@ -55,7 +55,8 @@ impl<C: LeaderCall> Route<C> for ToPartitionLeader {
     }
 }
 
-async fn call_leader<C: LeaderCall>(
+/// Handles the call at the leader, without an access check.
+pub(crate) async fn call_leader<C: LeaderCall>(
     node: &Node,
     call: C,
     origin: &Origin,

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use flotilla_state::partition::{Change, Outcome, PartitionCommand, PartitionState};
+use flotilla_state::partition::{AbortedTransaction, Change, Outcome, PartitionCommand, PartitionState};
 use flotilla_types::{LogIndex, Offset, Term, Timestamp};
 
+use super::aborts::Aborts;
 use super::partition::Published;
 use crate::rows::{Image, IndexRow};
 use crate::type_config::{RaftLogId, StoredMembership};
@@ -21,6 +22,7 @@ pub(super) struct Inner {
     pub(super) rejected: BTreeSet<LogIndex>,
     /// The entries with the older records of a compacted partition, in order, for each run whose records are needed.
     pub(super) rewritten: BTreeMap<u64, Vec<IndexRow>>,
+    pub(super) aborts: Aborts,
     /// Base offset and log index of the latest batches, in order.
     pub(super) tail: VecDeque<(Offset, LogIndex)>,
     pub(super) unsaved: Unsaved,
@@ -41,6 +43,7 @@ pub(super) struct Unsaved {
     pub(super) compacted: Option<u64>,
     pub(super) checkpoints: Vec<(LogIndex, Image)>,
     pub(super) rejected: Vec<LogIndex>,
+    pub(super) aborted: Vec<AbortedTransaction>,
     pub(super) boundaries: Vec<LogIndex>,
     pub(super) entry_bytes: u64,
     pub(super) dirty: bool,
@@ -76,6 +79,10 @@ impl Inner {
                     self.unsaved.boundaries.push(checkpoint.index);
                 }
                 Change::LogStart { .. } => {}
+                Change::Aborted(aborted) => {
+                    self.aborts.push(aborted);
+                    self.unsaved.aborted.push(aborted);
+                }
                 Change::Rewritten {
                     run,
                     base_offset,
@@ -102,6 +109,7 @@ impl Inner {
         if let PartitionCommand::Append(_)
         | PartitionCommand::IdentifiedAppend(_)
         | PartitionCommand::ResumedAppend(_)
+        | PartitionCommand::TransactionalAppend(_)
         | PartitionCommand::PositionedAppend(_) = command
         {
             self.note_position(index, &applied.outcome);
@@ -127,6 +135,7 @@ impl Inner {
             | Outcome::CompactionBegun { .. }
             | Outcome::Rewritten
             | Outcome::MessageIdForgotten
+            | Outcome::TransactionEnded
             | Outcome::Fenced { .. } => {}
         }
     }
@@ -164,6 +173,7 @@ impl Inner {
             lacks_records,
             log_start: self.state.log_start().max(available_from),
             high_watermark: self.state.next_offset(),
+            stable_offset: self.state.stable_offset(),
             applied: self.applied.map(|id| LogIndex::new(id.index)),
             applied_term: self.applied.map(|id| Term::new(id.leader_id.term)),
             purge_point: self.state.purge_point(),

@@ -4,6 +4,7 @@
 //! entries from which they were computed. A crash can lose rows, which are then computed again from the log. It
 //! never leaves rows of entries that no longer exist.
 
+mod aborts;
 mod applied;
 mod opening;
 mod partition;
@@ -19,6 +20,7 @@ use futures::{Stream, StreamExt};
 use openraft::entry::RaftPayload;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 
+pub(crate) use aborts::PurgeCount;
 pub(crate) use partition::{IndexBound, OldestKept, PartitionCell, Place, Published};
 pub use replay::StoredRecords;
 pub(crate) use replay::{Replayed, replay_partition, replay_small};

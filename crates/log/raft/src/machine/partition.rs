@@ -14,6 +14,7 @@ use flotilla_types::{Defect, LogIndex, Offset, Term, Timestamp};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use tokio::sync::{Notify, watch};
 
+use super::aborts::Aborts;
 use super::applied::{Inner, Unsaved};
 use super::opening::{
     checkpoint_of_purged, finish_installation, load_rejected, load_rewritten, require_log,
@@ -23,7 +24,7 @@ use crate::blocking::blocking;
 use crate::codec::encode_log_id;
 use crate::log_store::{completion, wait};
 use crate::rows::{
-    APPLIED, INSTALLED, Image, IndexRow, all_offset_index_keys, all_rejected_keys, checkpoint_key,
+    APPLIED, INSTALLED, Image, IndexRow, aborted_keys_through, encode_aborted, all_offset_index_keys, all_rejected_keys, checkpoint_key,
     checkpoint_keys_below, offset_index_key, rejected_key, rewritten_key, rewritten_keys_before,
 };
 use crate::type_config::{Payload, RaftLogId, Reply, StoredMembership};
@@ -37,6 +38,7 @@ pub(crate) struct Published {
     pub(crate) log_start: Offset,
     /// One past the last readable record.
     pub(crate) high_watermark: Offset,
+    pub(crate) stable_offset: Offset,
     pub(crate) applied: Option<LogIndex>,
     pub(crate) applied_term: Option<Term>,
     /// The entry up to which retention allows the log to be purged.
@@ -79,6 +81,8 @@ pub(crate) enum IndexBound {
 pub(crate) struct PartitionCell {
     log: GroupLog,
     inner: RwLock<Inner>,
+    /// The same as in `inner`, for readers that do not take its lock.
+    aborts: Aborts,
     /// The last result of the search for the oldest retained batch. The next search starts there.
     oldest_kept: Mutex<Option<OldestKept>>,
     /// Held while the checkpoint is replaced. A task builds checkpoints, and the leader may send one at the same
@@ -128,7 +132,9 @@ impl PartitionCell {
         let purged = log.bounds().last_purged.map(|id| id.index);
         let checkpoint = purged.map(|purged| checkpoint_of_purged(&log, purged, &state));
         let (snapshot, available_from) = checkpoint.transpose()?.unzip();
+        let aborts = Aborts::new(state.next_offset());
         let inner = Inner {
+            aborts: aborts.clone(),
             rejected: load_rejected(&log)?,
             rewritten: load_rewritten(&log)?,
             applied: image.applied,
@@ -143,6 +149,7 @@ impl PartitionCell {
         Ok(Self {
             log,
             inner: RwLock::new(inner),
+            aborts,
             oldest_kept: Mutex::new(None),
             replacing: tokio::sync::Mutex::default(),
             saving: Mutex::new(Saving::Allowed),
@@ -189,6 +196,10 @@ impl PartitionCell {
         decide(&RwLockReadGuard::map(self.inner.read(), |inner| {
             &inner.state
         }))
+    }
+
+    pub(crate) fn aborts(&self) -> &Aborts {
+        &self.aborts
     }
 
     pub(crate) fn is_rejected(&self, index: LogIndex) -> bool {
@@ -358,6 +369,9 @@ impl PartitionCell {
         rows.extend(checkpoints.map(|(index, image)| put(checkpoint_key(*index), image.encode())));
         let rejected = unsaved.rejected.iter();
         rows.extend(rejected.map(|index| put(rejected_key(*index), Bytes::new())));
+        let aborted = unsaved.aborted.iter().map(encode_aborted);
+        rows.extend(aborted.map(|(key, value)| put(key, value)));
+        let done = done.or_else(|| self.aborts.eviction(after?));
         self.log.write_rows(after, rows, done);
     }
 
@@ -444,6 +458,8 @@ impl PartitionCell {
             *self.oldest_kept.lock() = None;
         }
         self.publish();
+        // The rows of earlier aborts stay until the next purge, but the unsaved ones are lost.
+        self.aborts.note_purge();
         Ok(())
     }
 
@@ -459,11 +475,14 @@ impl PartitionCell {
 
     /// Deletes memory and rows that belong to purged entries.
     pub(crate) fn forget_purged(&self, last_purged: LogIndex, log_start: Offset) {
-        let log_start = {
+        let (log_start, aborted) = {
             let mut inner = self.inner.write();
             inner.rejected = inner.rejected.split_off(&last_purged.next());
             let compacted = inner.state.compacted();
-            log_start.max(compacted.map_or(log_start, |done| done.run.end_offset))
+            let compacted_end = compacted.map_or(log_start, |done| done.run.end_offset);
+            let purged = inner.state.checkpoints().find(|one| one.index == last_purged);
+            let aborted = purged.map(|one| aborted_keys_through(one.index, one.end_offset));
+            (log_start.max(compacted_end), aborted)
         };
         let mut rows = vec![Row::DeleteRange {
             start: all_rejected_keys().start,
@@ -473,6 +492,8 @@ impl PartitionCell {
             start: all_offset_index_keys().start,
             end: offset_index_key(log_start),
         });
+        rows.extend(aborted.map(delete));
+        self.aborts.note_purge();
         self.log.write_rows(None, rows, None);
     }
 }

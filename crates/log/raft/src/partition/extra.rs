@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use flotilla_batch::RecordBatch;
 use flotilla_state::partition::{
-    IdentifiedRecord, Stamp, encode_append, encode_identified_append, encode_positioned_append,
-    encode_resumed_append,
+    FirstSequence, IdentifiedRecord, Stamp, encode_append, encode_identified_append, encode_positioned_append,
+    encode_resumed_append, encode_transactional_append,
 };
+use flotilla_state::transaction::TransactionNumber;
 use flotilla_types::SourcePosition;
 
 /// What is stored in the same entry as a batch.
@@ -17,6 +18,8 @@ pub(super) enum Extra<'a> {
     Position(&'a SourcePosition),
     /// That the producer may start at any sequence.
     Resumed,
+    /// The transaction of the batch, and the sequences at which its producer may start.
+    Transaction(TransactionNumber, FirstSequence),
 }
 
 impl Extra<'_> {
@@ -25,6 +28,7 @@ impl Extra<'_> {
         match self {
             Self::None => encode_append(batch, stamp),
             Self::Resumed => encode_resumed_append(batch, stamp),
+            Self::Transaction(number, first) => encode_transactional_append(batch, stamp, number, first),
             Self::Ids(window_ms, records) => {
                 encode_identified_append(batch, stamp, window_ms, records)
             }

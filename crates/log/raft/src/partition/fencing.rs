@@ -1,7 +1,10 @@
-//! Fences the producers of earlier job owners.
+//! Fences producers: those of earlier job owners, and those whose transaction has ended.
 
-use flotilla_state::partition::{Outcome, PartitionCommand};
-use flotilla_types::{FencingToken, JobName, Offset, ProducerEpoch, SourcePosition, Timestamp};
+use std::collections::BTreeMap;
+
+use flotilla_state::partition::{OpenTransaction, Outcome, PartitionCommand, PartitionState, ProducerSummary};
+use flotilla_state::transaction::Marker;
+use flotilla_types::{FencingToken, JobName, Offset, ProducerEpoch, ProducerId, SourcePosition, Timestamp};
 
 use super::{AppendError, Partition};
 
@@ -42,5 +45,21 @@ impl Partition {
             }),
             _ => unreachable!("invariant: a fence is answered as a fence"),
         }
+    }
+
+    /// Stores the marker of a transaction. Repeating it changes nothing. All nodes must support format level 2.
+    pub async fn end_transaction(&self, marker: Marker, now: Timestamp) -> Result<(), AppendError> {
+        let command = PartitionCommand::EndTransaction(marker);
+        self.propose_command(&command, now).await.map(drop)
+    }
+
+    /// The transactions that are open on this replica.
+    pub fn open_transactions(&self) -> BTreeMap<ProducerId, OpenTransaction> {
+        self.cell.with_state(|state| state.open_transactions().clone())
+    }
+
+    /// The producers that this replica remembers.
+    pub fn producers(&self) -> BTreeMap<ProducerId, ProducerSummary> {
+        self.cell.with_state(PartitionState::producer_summaries)
     }
 }

@@ -13,21 +13,25 @@ mod chain;
 mod compaction;
 mod extra;
 mod fencing;
+mod isolation;
 mod ledger;
 mod retention;
+mod terms;
 mod ticket;
 
 #[cfg(test)]
 mod compaction_test;
+#[cfg(test)]
+mod transactions_test;
 
 use std::sync::Arc;
 
 use flotilla_batch::RecordBatch;
 use flotilla_state::partition::{
-    Admission, FirstBatchRule, IdAdmission, IdentifiedRecord, Outcome, PartitionCommand,
+    IdAdmission, IdentifiedRecord, Outcome, PartitionCommand,
     PartitionState, Rejection, Stamp,
 };
-use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, SourcePosition, Term, Timestamp};
+use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, Term, Timestamp};
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
@@ -35,7 +39,10 @@ pub use self::chain::AppendChain;
 pub use self::compaction::{CompactionError, CompactionPlan};
 use self::extra::Extra;
 pub use self::fencing::Fenced;
+pub use self::isolation::{Ends, Isolation};
 use self::ledger::{Ledger, PendingProposal};
+pub use self::terms::AppendTerms;
+use self::terms::Step;
 use self::ticket::{Accepted, appended};
 pub use self::ticket::{Appended, Submitted, Ticket};
 use crate::group::{Group, Leadership, ProposeError, ReplicaProgress};
@@ -145,11 +152,7 @@ impl Partition {
 
     /// Waits until there is a record at `offset`, or until the log start offset is greater.
     pub async fn wait_readable(&self, offset: Offset) {
-        let mut published = self.cell.watch();
-        // An error means that the group has stopped. Then there is nothing to wait for.
-        let _ = published
-            .wait_for(|now| now.high_watermark > offset || now.log_start > offset)
-            .await;
+        Isolation::Uncommitted.wait_readable(self, offset).await;
     }
 
     /// The size of the log on the disk of this node, in bytes. Deleted records count until they are removed from
@@ -164,7 +167,7 @@ impl Partition {
 
     /// Reads batches from `offset` on, at least one if there is one. `log_start` is the result of a recent call of
     /// [`log_start`](Self::log_start); records below it are not returned. With the cursor of the previous read, no
-    /// index lookup is needed.
+    /// index lookup is needed. The batches include those of open and aborted transactions: see [`Isolation::read`].
     pub fn read(
         &self,
         offset: Offset,
@@ -207,45 +210,33 @@ impl Partition {
         batch: &'a RecordBatch,
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Ticket, AppendError>> {
-        self.submit_with(batch, None, FirstBatchRule::default(), now)
+        self.submit_with(batch, AppendTerms::default(), now)
     }
 
-    /// Like `submit`, with the source position of the job whose owner appends the batch. With a position, all nodes must
-    /// support format level 1, and `rule` must require sequence 0.
+    /// Like `submit`, on other terms than the usual ones.
     pub fn submit_with<'a>(
         &'a self,
         batch: &'a RecordBatch,
-        position: Option<&'a SourcePosition>,
-        rule: FirstBatchRule,
+        terms: AppendTerms<'a>,
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Ticket, AppendError>> {
         Box::pin(async move {
-            let extra = position.map_or(Extra::None, Extra::Position);
-            let producer = batch.producer();
-            let record_count = batch.record_count();
+            let mut is_confirmed = false;
             loop {
                 let mut order = self.appender.order.lock().await;
                 let term = self.lead(&mut order).await?;
                 order.last_timestamp = order.last_timestamp.max(now);
                 let high_watermark = self.high_watermark();
-                let admission = {
+                let step = {
                     let ledger = self.appender.ledger.entries.lock();
-                    self.cell.with_state(|state| {
-                        state.check_with(producer, record_count, &ledger.pending, rule)
-                    })
+                    self.cell
+                        .with_state(|state| terms.step(batch, state, &ledger.pending))
                 };
-                match admission {
-                    Admission::Append { base_offset } => {
+                match step {
+                    Step::Propose(base_offset, extra) => {
                         return Ok(self.propose_batch(batch, base_offset, &order, extra).await);
                     }
-                    Admission::Resume { base_offset } => {
-                        let extra = Extra::Resumed;
-                        return Ok(self.propose_batch(batch, base_offset, &order, extra).await);
-                    }
-                    Admission::Duplicate {
-                        base_offset,
-                        end_offset,
-                    } => {
+                    Step::Duplicate(base_offset, end_offset) => {
                         return Ok(Ticket(Accepted::Settled(Appended {
                             base_offset,
                             end_offset,
@@ -253,20 +244,27 @@ impl Partition {
                             term,
                         })));
                     }
-                    Admission::Pending { end_offset, .. } => {
+                    Step::Follow(end_offset) => {
                         return Ok(Ticket(Accepted::Following {
                             partition: self.clone(),
-                            producer,
-                            record_count,
+                            producer: batch.producer(),
+                            record_count: batch.record_count(),
                             end_offset,
                             term,
                         }));
                     }
-                    Admission::InFlightFull => {
+                    Step::Wait => {
                         drop(order);
                         self.wait_past(high_watermark, term).await;
                     }
-                    Admission::Rejected(rejection) => return Err(rejection.into()),
+                    Step::Unexpected(_) if !is_confirmed => {
+                        drop(order);
+                        self.confirm_leading().await?;
+                        is_confirmed = true;
+                    }
+                    Step::Unexpected(rejection) | Step::Refuse(rejection) => {
+                        return Err(rejection.into());
+                    }
                 }
             }
         })
@@ -408,7 +406,7 @@ impl Partition {
             let pending = &mut ledger.pending;
             let record_count = batch.record_count();
             match extra {
-                Extra::None | Extra::Position(_) | Extra::Resumed => {
+                Extra::None | Extra::Position(_) | Extra::Resumed | Extra::Transaction(..) => {
                     pending.push(base_offset, batch.producer(), record_count);
                 }
                 Extra::Ids(_, records) => {

@@ -78,6 +78,7 @@ pub(crate) fn appended(
             | Outcome::CompactionBegun { .. }
             | Outcome::Rewritten
             | Outcome::MessageIdForgotten
+            | Outcome::TransactionEnded
             | Outcome::Fenced { .. },
         )
         | Reply::Metadata(_)

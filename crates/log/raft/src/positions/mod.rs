@@ -37,16 +37,16 @@ pub struct Cursor {
     index: LogIndex,
 }
 
-/// Stored batches, in order. In a compacted log, there are gaps between them.
+/// Stored batches, in order. Compaction and aborted transactions leave gaps between them.
 #[derive(Clone, Debug)]
 pub struct Batches {
     /// The first batch contains the requested offset, and may start below it. If compaction has removed that record, it has
     /// the next one that is left.
     pub batches: Vec<Bytes>,
-    /// The offset after the last record of the batches. Without batches, everything before it was removed.
+    /// The offset after the last record of the batches, or after the gap that follows them.
     pub next_offset: Offset,
     /// There may be gaps, between the batches and in them.
-    pub is_compacted: bool,
+    pub has_gaps: bool,
     pub cursor: Option<Cursor>,
 }
 

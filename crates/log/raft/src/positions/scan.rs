@@ -93,7 +93,7 @@ impl Scan {
         Batches {
             batches: self.batches,
             next_offset: self.next_offset,
-            is_compacted: self.is_compacted,
+            has_gaps: self.is_compacted,
             cursor,
         }
     }

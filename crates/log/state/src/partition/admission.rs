@@ -11,6 +11,7 @@ use flotilla_types::{MessageId, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::producers::{FirstSequence, KnownProducer, RememberedBatch, Verdict, judge};
 use super::{IdentifiedRecord, KnownRecord, PartitionState, Rejection};
+use crate::transaction::TransactionNumber;
 
 /// How the leader must handle a batch.
 #[must_use]
@@ -44,6 +45,16 @@ pub struct FirstBatchRule {
     /// Set if an earlier attempt, at this time or later, may have been appended. The batch is then refused unless the
     /// partition would still know the producer.
     pub first_sent: Option<Timestamp>,
+}
+
+/// The transaction of a transactional batch that is otherwise admitted.
+#[must_use]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionAdmission {
+    In(TransactionNumber),
+    /// A batch of the producer is in flight, and may open the transaction. Wait until it is applied.
+    Pending,
+    Rejected(Rejection),
 }
 
 /// How the leader must handle a batch because of its message IDs.
@@ -189,7 +200,7 @@ impl PartitionState {
         let Some(producer) = producer else {
             return append;
         };
-        if let Err(rejection) = self.owners.check(producer) {
+        if let Err(rejection) = self.check_fencing(producer) {
             return Admission::Rejected(rejection);
         }
         let mut known = self.producer(producer.id).copied();
@@ -227,6 +238,40 @@ impl PartitionState {
             },
             Verdict::Rejected(rejection) => Admission::Rejected(rejection),
         }
+    }
+
+    /// Checks a new batch that is not transactional.
+    pub fn check_plain(&self, producer: ProducerId) -> Result<(), Rejection> {
+        self.transactions.check_batch(producer, None)
+    }
+
+    /// Checks a new transactional batch. It belongs to the transaction that its coordinator has `named`, or else to the
+    /// open one of its epoch.
+    pub fn check_transactional(
+        &self,
+        producer: BatchProducer,
+        named: Option<TransactionNumber>,
+        pending: &PendingBatches,
+    ) -> TransactionAdmission {
+        let open = self.transactions.open_of(producer.id);
+        let open = open.filter(|open| open.epoch == producer.epoch);
+        let Some(number) = named.or_else(|| open.map(|open| open.number)) else {
+            let producer = producer.id;
+            return match pending.of(producer, self.next_offset()).next() {
+                Some(_) => TransactionAdmission::Pending,
+                None => TransactionAdmission::Rejected(Rejection::TransactionUnknown { producer }),
+            };
+        };
+        match self.transactions.check_batch(producer.id, Some(number)) {
+            Ok(()) => TransactionAdmission::In(number),
+            Err(rejection) => TransactionAdmission::Rejected(rejection),
+        }
+    }
+
+    /// Refuses a producer that a later owner of its job, or a marker, has fenced.
+    pub(super) fn check_fencing(&self, producer: BatchProducer) -> Result<(), Rejection> {
+        self.owners.check(producer)?;
+        self.transactions.check_epoch(producer)
     }
 
     /// Checks the message IDs of a batch. Stored IDs count if they were appended at `oldest` or later.

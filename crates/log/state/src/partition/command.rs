@@ -3,7 +3,8 @@
 use flotilla_batch::RecordBatch;
 use flotilla_types::{FencingToken, JobName, LeaderEpoch, Offset, SourcePosition, Timestamp};
 
-use super::IdentifiedRecord;
+use super::{FirstSequence, IdentifiedRecord};
+use crate::transaction::{Marker, TransactionNumber};
 
 /// A command of the leader that every replica applies.
 #[derive(Clone, Debug)]
@@ -37,6 +38,18 @@ pub enum PartitionCommand {
     ResumedAppend(Append),
     /// Forgets the message ID of a record, so that another record can have it. Nodes read it from format level 2 on.
     ForgetMessageId { offset: Offset },
+    /// Appends records of a transaction, and opens it if they are its first. Nodes read it from format level 2 on.
+    TransactionalAppend(TransactionalAppend),
+    /// Commits or aborts a transaction, and refuses its later batches. Nodes read it from format level 2 on.
+    EndTransaction(Marker),
+}
+
+/// A transactional batch that already contains its base offset and leader epoch.
+#[derive(Clone, Debug)]
+pub struct TransactionalAppend {
+    pub batch: RecordBatch,
+    pub number: TransactionNumber,
+    pub first: FirstSequence,
 }
 
 /// What a run of the compaction has left of the records from `from` up to, but not including, `to`.

@@ -16,6 +16,10 @@
 //!                                   positioned append:
 //!                                           length u8 and bytes of the source position, then the
 //!                                           stamped record batch
+//!                                   transactional append:
+//!                                           number u64, 1 if any first sequence is accepted or else
+//!                                           0, then the stamped record batch
+//!                                   end transaction: CBOR {0: number, 1: producer, 2: epoch, 3: commits}
 //!                                   begin compaction: CBOR {0: clean to}
 //!                                   forget message id: CBOR {0: offset}
 //!                                   rewrite: run, first offset and end offset u64, number of
@@ -32,10 +36,13 @@ use flotilla_batch::limits::BATCH_RECORDS_MAX;
 use flotilla_types::{FencingToken, JobName, MessageId, Offset, SourcePosition, Timestamp};
 use minicbor::{Decode, Encode};
 
+use super::rewrite_body::{put_rewrite, read_rewrite, rewrite_bytes};
+use super::transactions::body as transactional;
 use super::{
-    Append, IdentifiedAppend, IdentifiedRecord, PartitionCommand, PositionedAppend, Rewrite,
+    Append, FirstSequence, IdentifiedAppend, IdentifiedRecord, PartitionCommand, PositionedAppend, Rewrite,
     RewrittenBatch, Stamp,
 };
+use crate::transaction::TransactionNumber;
 use crate::{DecodeError, wire};
 
 const FORMAT: u8 = 1;
@@ -50,10 +57,9 @@ const KIND_BEGIN_COMPACTION: u8 = 8;
 const KIND_REWRITE: u8 = 9;
 const KIND_RESUMED_APPEND: u8 = 10;
 const KIND_FORGET_MESSAGE_ID: u8 = 11;
+const KIND_TRANSACTIONAL_APPEND: u8 = 12;
+const KIND_END_TRANSACTION: u8 = 13;
 const ENVELOPE_BYTES: usize = 10;
-/// Run, offsets and tombstones of a rewrite, and the times of each of its batches.
-const REWRITE_HEAD_BYTES: usize = 28;
-const REWRITTEN_HEAD_BYTES: usize = 16;
 /// Window and count of an identified append.
 const IDS_HEAD_BYTES: usize = 8;
 /// Position and id of one record.
@@ -114,6 +120,16 @@ impl PartitionCommand {
                     ForgetMessageIdBody { offset },
                     timestamp,
                 )
+            }
+            Self::TransactionalAppend(append) => {
+                let batch = &append.batch;
+                let mut out = transactional_envelope(timestamp, append.number, append.first, batch);
+                out.put_slice(batch.as_bytes());
+                out.freeze()
+            }
+            Self::EndTransaction(marker) => {
+                let body = transactional::marker_body(marker);
+                encode_cbor(KIND_END_TRANSACTION, body, timestamp)
             }
             Self::Rewrite(rewrite) => encode_rewrite(rewrite, timestamp),
             Self::CloseSegment => envelope(KIND_CLOSE_SEGMENT, timestamp, 0).freeze(),
@@ -199,6 +215,10 @@ impl PartitionCommand {
                 let offset = Offset::new(body.offset);
                 Self::ForgetMessageId { offset }
             }
+            KIND_TRANSACTIONAL_APPEND => {
+                Self::TransactionalAppend(transactional::read_append(body)?)
+            }
+            KIND_END_TRANSACTION => Self::EndTransaction(transactional::read_marker(&body)?),
             KIND_REWRITE => Self::Rewrite(read_rewrite(body)?),
             KIND_CLOSE_SEGMENT if body.is_empty() => Self::CloseSegment,
             KIND_SET_CLOCK_BACK if body.is_empty() => Self::SetClockBack,
@@ -248,6 +268,18 @@ pub fn encode_positioned_append(
     out.freeze()
 }
 
+/// Like `encode_append`, for a transactional batch.
+pub fn encode_transactional_append(
+    batch: &RecordBatch,
+    stamp: Stamp,
+    number: TransactionNumber,
+    first: FirstSequence,
+) -> Bytes {
+    let mut out = transactional_envelope(stamp.timestamp, number, first, batch);
+    batch.stamp_into(stamp.base_offset, stamp.leader_epoch, &mut out);
+    out.freeze()
+}
+
 /// The record batch in the payload of an entry, or `None` if the entry contains another command.
 pub fn batch_bytes(entry_payload: &Bytes) -> Option<Bytes> {
     let (kind, _) = read_envelope(entry_payload).ok()?;
@@ -261,6 +293,10 @@ pub fn batch_bytes(entry_payload: &Bytes) -> Option<Bytes> {
         KIND_POSITIONED_APPEND => {
             let body = entry_payload.slice(ENVELOPE_BYTES..);
             split_position(body).ok().map(|(_, batch)| batch)
+        }
+        KIND_TRANSACTIONAL_APPEND => {
+            let start = ENVELOPE_BYTES + transactional::HEAD_BYTES;
+            (start <= entry_payload.len()).then(|| entry_payload.slice(start..))
         }
         _ => None,
     }
@@ -327,6 +363,18 @@ fn positioned_envelope(
     out
 }
 
+fn transactional_envelope(
+    timestamp: Timestamp,
+    number: TransactionNumber,
+    first: FirstSequence,
+    batch: &RecordBatch,
+) -> BytesMut {
+    let body_bytes = transactional::HEAD_BYTES + batch.len();
+    let mut out = envelope(KIND_TRANSACTIONAL_APPEND, timestamp, body_bytes);
+    transactional::put_head(number, first, &mut out);
+    out
+}
+
 /// The source position and the batch in the body of a positioned append.
 fn split_position(mut body: Bytes) -> Result<(Bytes, Bytes), DecodeError> {
     let truncated = DecodeError::Truncated { what: WHAT };
@@ -383,54 +431,9 @@ fn read_identified(mut body: Bytes) -> Result<IdentifiedAppend, DecodeError> {
 }
 
 fn encode_rewrite(rewrite: &Rewrite, timestamp: Timestamp) -> Bytes {
-    let batches = rewrite.batches.iter();
-    let batch_bytes: usize = batches
-        .map(|rewritten| REWRITTEN_HEAD_BYTES + rewritten.batch.len())
-        .sum();
-    let mut out = envelope(KIND_REWRITE, timestamp, REWRITE_HEAD_BYTES + batch_bytes);
-    out.put_u64(rewrite.run);
-    out.put_u64(rewrite.from.get());
-    out.put_u64(rewrite.to.get());
-    out.put_u32(rewrite.tombstone_count);
-    for rewritten in &rewrite.batches {
-        let settled_at = rewritten.settled_at.map(Timestamp::as_millis);
-        out.put_i64(rewritten.appended_at.as_millis());
-        out.put_i64(settled_at.unwrap_or(i64::MIN));
-        out.put_slice(rewritten.batch.as_bytes());
-    }
+    let mut out = envelope(KIND_REWRITE, timestamp, rewrite_bytes(rewrite));
+    put_rewrite(rewrite, &mut out);
     out.freeze()
-}
-
-fn read_rewrite(mut body: Bytes) -> Result<Rewrite, DecodeError> {
-    let truncated = || DecodeError::Truncated { what: WHAT };
-    if body.len() < REWRITE_HEAD_BYTES {
-        return Err(truncated());
-    }
-    let mut rewrite = Rewrite {
-        run: body.get_u64(),
-        from: Offset::new(body.get_u64()),
-        to: Offset::new(body.get_u64()),
-        tombstone_count: body.get_u32(),
-        batches: Vec::new(),
-    };
-    while !body.is_empty() {
-        if body.len() < REWRITTEN_HEAD_BYTES {
-            return Err(truncated());
-        }
-        let appended_at = Timestamp::from_millis(body.get_i64());
-        let settled_at = Some(body.get_i64()).filter(|time| *time != i64::MIN);
-        let head = body.first_chunk().ok_or_else(truncated)?;
-        let batch_bytes = RecordBatch::declared_bytes(head)?;
-        if body.len() < batch_bytes {
-            return Err(truncated());
-        }
-        rewrite.batches.push(RewrittenBatch {
-            appended_at,
-            settled_at: settled_at.map(Timestamp::from_millis),
-            batch: RecordBatch::parse_trusted(body.split_to(batch_bytes))?,
-        });
-    }
-    Ok(rewrite)
 }
 
 fn envelope(kind: u8, timestamp: Timestamp, body_bytes: usize) -> BytesMut {

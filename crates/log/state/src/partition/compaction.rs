@@ -13,6 +13,9 @@
 //!
 //! A tombstone first has to survive a run, so that every replica and every consumer that has seen an older record of its
 //! key can see the deletion. A later run removes it.
+//!
+//! A run cleans only below the last stable offset. It drops every batch that was aborted before it began, because a new
+//! replica never sees those markers.
 
 use flotilla_config::TopicConfig;
 use flotilla_types::{LogIndex, Offset, Timestamp};
@@ -120,8 +123,16 @@ impl PartitionState {
         let ratio = u128::from(config.min_cleanable_thousandths);
         let is_worthwhile = u128::from(new_bytes) * 1_000 >= u128::from(bytes) * ratio;
         let is_late = config.max_compaction_lag_ms.is_some_and(is_past);
-        let has_new = new_bytes > 0 && is_past(config.min_compaction_lag_ms);
+        let has_new =
+            new_bytes > 0 && is_past(config.min_compaction_lag_ms) && !self.is_cleaning_held_back();
         has_new && (is_worthwhile || is_late) || self.has_old_tombstones(is_past, config)
+    }
+
+    /// Whether all new records are behind the start of an open transaction, so that a run would only copy the log.
+    fn is_cleaning_held_back(&self) -> bool {
+        let cleaned = self.compacted().map(|done| done.run.clean_to);
+        let stable = self.stable_offset();
+        stable < self.next_offset && stable <= cleaned.unwrap_or(Offset::ZERO).max(self.log_start)
     }
 
     /// Whether a run is worth it because of the tombstones that it removes. A few have to wait for longer.
@@ -153,7 +164,7 @@ impl PartitionState {
     ) -> Outcome {
         let Compaction { done, current } = self.compaction;
         let before = current.or_else(|| done.map(|done| done.run));
-        if self.log_start == self.next_offset || clean_to > self.next_offset {
+        if self.log_start == self.next_offset || clean_to > self.stable_offset() {
             return Outcome::Rejected(Rejection::NothingToCompact);
         }
         let run = CompactionRun {

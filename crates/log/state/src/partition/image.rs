@@ -17,6 +17,8 @@ use super::message_ids::{MessageIds, Remembered};
 use super::owners::{Owner, OwnerTable};
 use super::producers::{KnownProducer, ProducerTable, RememberedBatch};
 use super::state::OpenInterval;
+use super::transactions::Transactions;
+use super::transactions::image::TransactionsImage;
 use super::{Checkpoint, PartitionState};
 use crate::{DecodeError, wire};
 
@@ -58,6 +60,8 @@ struct StateImage {
     compacted_at_ms: Option<i64>,
     #[n(13)]
     compaction_run: Option<RunImage>,
+    #[n(14)]
+    transactions: Option<TransactionsImage>,
 }
 
 #[derive(Encode, Decode)]
@@ -183,6 +187,7 @@ impl PartitionState {
                 .done
                 .map(|done| done.finished_at.as_millis()),
             compaction_run: self.compaction.current.as_ref().map(run_image),
+            transactions: self.transactions.image(),
         };
         wire::encode(FORMAT, &image)
     }
@@ -205,6 +210,7 @@ impl PartitionState {
             log_start: Offset::new(image.log_start),
             max_timestamp: image.max_timestamp_ms.map(Timestamp::from_millis),
             producers,
+            transactions: Transactions::restore(image.transactions.as_ref(), image.next_offset)?,
             owners: if Defect::ForgetOwners.is_planted() {
                 OwnerTable::default()
             } else {

@@ -27,7 +27,9 @@ mod outcome;
 mod owners;
 mod producers;
 mod retention;
+mod rewrite_body;
 mod state;
+mod transactions;
 
 #[cfg(test)]
 mod admission_test;
@@ -50,18 +52,19 @@ mod state_test;
 #[cfg(test)]
 mod test_batches;
 
-pub use admission::{Admission, FirstBatchRule, IdAdmission, PendingBatches};
+pub use admission::{Admission, FirstBatchRule, IdAdmission, PendingBatches, TransactionAdmission};
 pub use checkpoint::Checkpoint;
 pub use command::{
-    Append, IdentifiedAppend, PartitionCommand, PositionedAppend, Rewrite, RewrittenBatch, Stamp,
+    Append, IdentifiedAppend, PartitionCommand, PositionedAppend, Rewrite, RewrittenBatch, Stamp, TransactionalAppend,
 };
 pub use command_body::{
     append_time, batch_bytes, encode_append, encode_identified_append, encode_positioned_append,
-    encode_resumed_append, rewritten_batches,
+    encode_resumed_append, encode_transactional_append, rewritten_batches,
 };
 pub use compaction::{Cleanable, CompactedLog, CompactionRun};
 pub use message_ids::{IdentifiedRecord, KnownRecord};
 pub use outcome::{Applied, Change, Outcome, Rejection};
-pub use producers::FirstSequence;
+pub use producers::{FirstSequence, ProducerSummary};
 pub use retention::RetentionStep;
 pub use state::PartitionState;
+pub use transactions::{AbortedTransaction, OpenTransaction};

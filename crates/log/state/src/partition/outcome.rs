@@ -4,8 +4,8 @@ use flotilla_types::{
     ErrorCode, FencingToken, LogIndex, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
 };
 
-use super::Checkpoint;
-use crate::limits::PARTITION_OWNERS_MAX;
+use super::{AbortedTransaction, Checkpoint};
+use crate::limits::{PARTITION_OWNERS_MAX, PARTITION_TRANSACTIONS_MAX};
 
 /// The result of one command.
 #[must_use]
@@ -50,6 +50,8 @@ pub enum Outcome {
     Rewritten,
     /// The record has no message ID any more. It may have had none.
     MessageIdForgotten,
+    /// The transaction is not open. It may have ended before, or have had no records here.
+    TransactionEnded,
     /// The command was not valid in the current state. Nothing has changed.
     Rejected(Rejection),
 }
@@ -110,6 +112,24 @@ pub enum Rejection {
     /// Another leader has continued the compaction.
     #[error("the compaction was continued elsewhere")]
     OtherCompaction,
+    /// The proposer asks the coordinator for the transaction, and submits the batch again. `apply` never returns this.
+    #[error("producer {producer} has no open transaction in this partition")]
+    TransactionUnknown { producer: ProducerId },
+    #[error("the transaction of producer {producer} has ended")]
+    TransactionEnded { producer: ProducerId },
+    #[error("producer {producer} has an open transaction, and the batch is not transactional")]
+    OutsideTransaction { producer: ProducerId },
+    #[error("an earlier transaction of producer {producer} is still open in this partition")]
+    EarlierTransactionOpen { producer: ProducerId },
+    #[error("{PARTITION_TRANSACTIONS_MAX} transactions are already open in the partition")]
+    TransactionsFull,
+    /// The condition of a conditional append does not hold. `apply` never returns this.
+    #[error("the partition ends at offset {end}, not at the expected offset {expected}")]
+    UnexpectedOffset {
+        expected: Offset,
+        log_start: Offset,
+        end: Offset,
+    },
 }
 
 impl Rejection {
@@ -125,6 +145,11 @@ impl Rejection {
             }
             Self::TrimBeyondEnd { .. } | Self::NothingToCompact => ErrorCode::OffsetOutOfRange,
             Self::OtherCompaction => ErrorCode::LeaderNotAvailable,
+            Self::TransactionUnknown { .. }
+            | Self::TransactionEnded { .. }
+            | Self::OutsideTransaction { .. } => ErrorCode::InvalidArgument,
+            Self::EarlierTransactionOpen { .. } | Self::TransactionsFull => ErrorCode::Overloaded,
+            Self::UnexpectedOffset { .. } => ErrorCode::VersionConflict,
         }
     }
 }
@@ -160,4 +185,6 @@ pub enum Change {
     },
     /// From now on, older records are read from the entries of this run. The purge point has changed.
     Compacted { run: u64 },
+    /// Readers of committed records must skip these batches. It is needed until its marker is purged.
+    Aborted(AbortedTransaction),
 }

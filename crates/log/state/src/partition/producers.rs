@@ -9,15 +9,17 @@
 //!
 //! A producer is removed when it was inactive for `PRODUCER_EXPIRY_MS` of replicated time. If there are more than
 //! `PARTITION_PRODUCERS_MAX`, the one that was inactive longest is removed. After that, its old batches are no
-//! longer recognised.
+//! longer recognised. A producer with an open transaction is never removed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use flotilla_batch::BatchProducer;
 use flotilla_types::limits::PRODUCER_BATCHES_IN_FLIGHT_MAX;
 use flotilla_types::{Defect, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
-use super::Rejection;
+use super::transactions::Transactions;
+use super::{OpenTransaction, Rejection};
 use crate::limits::{PARTITION_OWNERS_MAX, PARTITION_PRODUCERS_MAX, PRODUCER_EXPIRY_MS};
 
 /// An appended batch, with the data that is needed to recognise a retry.
@@ -45,6 +47,17 @@ pub enum FirstSequence {
     Zero,
     /// Needs format level 2.
     Any,
+}
+
+/// What a partition knows of a producer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProducerSummary {
+    pub epoch: ProducerEpoch,
+    /// The sequence of its last record, if it has one in this epoch.
+    pub last_sequence: Option<Sequence>,
+    /// The time of its last batch or marker.
+    pub active_at: Timestamp,
+    pub transaction: Option<OpenTransaction>,
 }
 
 /// The result of the check.
@@ -179,6 +192,38 @@ impl ProducerTable {
             .map(|(id, row)| (*id, &row.producer, row.last_append))
     }
 
+    /// The producers of this table, and those that have only a marker.
+    pub(super) fn summaries(
+        &self,
+        transactions: &Transactions,
+    ) -> BTreeMap<ProducerId, ProducerSummary> {
+        let mut summaries = BTreeMap::new();
+        for (id, row) in &self.producers {
+            let last = row.producer.last;
+            let later_records = last.record_count.saturating_sub(1);
+            let summary = ProducerSummary {
+                epoch: row.producer.epoch,
+                last_sequence: Some(last.base_sequence.advance(later_records)),
+                active_at: row.last_append,
+                transaction: transactions.open_of(*id).copied(),
+            };
+            summaries.insert(*id, summary);
+        }
+        for (id, ended) in transactions.all_ended() {
+            let summary = summaries.entry(*id).or_insert(ProducerSummary {
+                epoch: ended.epoch,
+                last_sequence: None,
+                active_at: ended.at,
+                transaction: None,
+            });
+            summary.active_at = summary.active_at.max(ended.at);
+            if ended.epoch > summary.epoch {
+                (summary.epoch, summary.last_sequence) = (ended.epoch, None);
+            }
+        }
+        summaries
+    }
+
     /// Whether every producer that has appended at `time` or later is still stored, unless it was fenced.
     pub(super) fn is_complete_since(&self, time: Timestamp, now: Timestamp) -> bool {
         // A table that was full shrinks only by expiry, or by the producers of fenced owners.
@@ -240,9 +285,10 @@ impl ProducerTable {
     }
 
     /// Removes producers that were inactive for too long or exceed the maximum number.
-    pub(super) fn forget_silent(&mut self, now: Timestamp) {
+    pub(super) fn forget_silent(&mut self, now: Timestamp, transactions: &Transactions) {
         let expired_before = now.minus_millis(PRODUCER_EXPIRY_MS);
-        while let Some(&(_, id)) = self.by_silence.first() {
+        let mut next = self.by_silence.first().copied();
+        while let Some(key @ (_, id)) = next {
             let too_many = self.producers.len() > PARTITION_PRODUCERS_MAX;
             let expired = self
                 .producers
@@ -251,8 +297,15 @@ impl ProducerTable {
             if !too_many && !expired {
                 break;
             }
-            self.by_silence.pop_first();
-            self.producers.remove(&id);
+            if transactions.open_of(id).is_none() {
+                self.by_silence.remove(&key);
+                self.producers.remove(&id);
+            } else if let Some(row) = self.producers.get_mut(&id) {
+                // Later producers are removed in its place, so `is_complete_since` must not rely on its age.
+                row.last_append = now;
+            }
+            let later = (Bound::Excluded(key), Bound::Unbounded);
+            next = self.by_silence.range(later).next().copied();
         }
     }
 }

@@ -38,7 +38,8 @@ impl PartitionState {
     /// The next retention step at `now`, if there is one. An interval is deleted because of its age if every record
     /// in it and before it is older than `retention_ms`. It is deleted because of its size if the partition is
     /// larger than `retention_bytes`, and the remaining part still has at least this size. The newest
-    /// `retention_bytes` are therefore never deleted.
+    /// `retention_bytes` are therefore never deleted. Neither is anything from the last stable offset on deleted because of
+    /// its size: readers of committed records cannot have read it.
     pub fn retention_step(&self, now: Timestamp, config: &TopicConfig) -> Option<RetentionStep> {
         if self.open_interval_may_go(now, config) {
             return Some(RetentionStep::CloseSegment);
@@ -73,11 +74,11 @@ impl PartitionState {
     /// The log start offset after the deletion of the records that exceed `retention_bytes`. `None` if there are none.
     pub fn surplus_end(&self, config: &TopicConfig) -> Option<Offset> {
         let retention_bytes = config.retention_bytes()?;
-        let mut remaining = self.retained_bytes();
+        let (mut remaining, stable) = (self.retained_bytes(), self.stable_offset());
         self.retained_checkpoints()
             .take_while(|checkpoint| {
                 remaining = remaining.saturating_sub(checkpoint.bytes);
-                remaining >= retention_bytes
+                remaining >= retention_bytes && checkpoint.end_offset <= stable
             })
             .last()
             .map(|checkpoint| checkpoint.end_offset)

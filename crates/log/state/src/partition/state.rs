@@ -1,6 +1,6 @@
 //! The replicated state of one partition, and the function that applies commands to it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use flotilla_batch::RecordBatch;
 use flotilla_types::{
@@ -13,13 +13,19 @@ use super::owners::OwnerTable;
 use super::producers::{
     FirstSequence, KnownProducer, ProducerTable, RememberedBatch, Verdict, judge,
 };
+use super::transactions::{MarkerPlace, Transactions};
 use super::{
-    Applied, Change, Checkpoint, IdentifiedAppend, IdentifiedRecord, Outcome, PartitionCommand,
+    OpenTransaction, ProducerSummary, Applied, Change, Checkpoint, IdentifiedAppend, IdentifiedRecord, Outcome, PartitionCommand,
     Rejection,
 };
 use crate::limits::{
     CHECKPOINT_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_ENTRIES,
 };
+use crate::transaction::{Marker, TransactionNumber};
+
+/// The rule for the first sequence of a batch, and its transaction.
+type AppendTerms = (FirstSequence, Option<TransactionNumber>);
+const PLAIN: AppendTerms = (FirstSequence::Zero, None);
 
 /// The state of a partition. All replicas have the same state after the same entries. Initially it is empty, at
 /// offset 0.
@@ -30,6 +36,7 @@ pub struct PartitionState {
     pub(super) log_start: Offset,
     pub(super) max_timestamp: Option<Timestamp>,
     pub(super) producers: ProducerTable,
+    pub(super) transactions: Transactions,
     pub(super) owners: OwnerTable,
     pub(super) message_ids: MessageIds,
     /// Sorted by index. At most the first one is at or below the log start offset: the purge point.
@@ -65,6 +72,7 @@ impl PartitionState {
             log_start: Offset::ZERO,
             max_timestamp: None,
             producers: ProducerTable::default(),
+            transactions: Transactions::default(),
             owners: OwnerTable::default(),
             message_ids: MessageIds::default(),
             checkpoints: VecDeque::new(),
@@ -91,23 +99,30 @@ impl PartitionState {
                     PartitionCommand::ResumedAppend(_) => FirstSequence::Any,
                     _ => FirstSequence::Zero,
                 };
-                let outcome = self.append(index, &append.batch, first, &mut changes);
-                self.producers.forget_silent(self.now);
-                self.message_ids.forget_expired(self.now);
+                let outcome = self.append(index, &append.batch, (first, None), &mut changes);
+                self.forget_expired();
                 outcome
+            }
+            PartitionCommand::TransactionalAppend(append) => {
+                let terms = (append.first, Some(append.number));
+                let outcome = self.append(index, &append.batch, terms, &mut changes);
+                self.forget_expired();
+                outcome
+            }
+            PartitionCommand::EndTransaction(marker) => {
+                self.end_transaction(index, *marker, &mut changes)
             }
             PartitionCommand::IdentifiedAppend(append) => {
                 self.append_identified(index, append, &mut changes)
             }
             PartitionCommand::PositionedAppend(append) => {
-                let outcome = self.append(index, &append.batch, FirstSequence::Zero, &mut changes);
+                let outcome = self.append(index, &append.batch, PLAIN, &mut changes);
                 if let (Outcome::Appended { .. }, Some(producer)) =
                     (outcome, append.batch.producer())
                 {
                     self.owners.set_position(producer.id, &append.position);
                 }
-                self.producers.forget_silent(self.now);
-                self.message_ids.forget_expired(self.now);
+                self.forget_expired();
                 outcome
             }
             PartitionCommand::Fence {
@@ -141,6 +156,26 @@ impl PartitionState {
     /// The offset of the next record.
     pub fn next_offset(&self) -> Offset {
         self.next_offset
+    }
+
+    /// The last stable offset: all transactions with retained records below it have ended. It never falls.
+    pub fn stable_offset(&self) -> Offset {
+        let open = self.transactions.first_open();
+        let open = open.filter(|_| !Defect::ServeOpen.is_planted());
+        open.map_or(self.next_offset, |first| first.max(self.log_start))
+    }
+
+    /// Whether the partition has ever been part of a transaction.
+    pub fn has_transactions(&self) -> bool {
+        !self.transactions.is_empty()
+    }
+
+    pub fn open_transactions(&self) -> &BTreeMap<ProducerId, OpenTransaction> {
+        self.transactions.all_open()
+    }
+
+    pub fn producer_summaries(&self) -> BTreeMap<ProducerId, ProducerSummary> {
+        self.producers.summaries(&self.transactions)
     }
 
     /// When the last batch was appended, if there is one.
@@ -214,9 +249,10 @@ impl PartitionState {
         &mut self,
         index: LogIndex,
         batch: &RecordBatch,
-        first: FirstSequence,
+        terms: AppendTerms,
         changes: &mut Vec<Change>,
     ) -> Outcome {
+        let (first, transaction) = terms;
         if batch.base_offset() != self.next_offset && !Defect::TakeAnyOffset.is_planted() {
             return Outcome::Rejected(Rejection::OffsetMismatch {
                 expected: self.next_offset,
@@ -224,7 +260,7 @@ impl PartitionState {
         }
         let record_count = batch.record_count();
         if let Some(producer) = batch.producer() {
-            if let Err(rejection) = self.owners.check(producer) {
+            if let Err(rejection) = self.check_fencing(producer) {
                 return Outcome::Rejected(rejection);
             }
             match judge(self.producers.get(producer.id), producer, record_count) {
@@ -238,6 +274,18 @@ impl PartitionState {
                     };
                 }
                 Verdict::Rejected(rejection) => return Outcome::Rejected(rejection),
+            }
+            if let Err(rejection) = self.transactions.check_batch(producer.id, transaction) {
+                return Outcome::Rejected(rejection);
+            }
+            if let Some(number) = transaction {
+                let open = OpenTransaction {
+                    number,
+                    epoch: producer.epoch,
+                    first_offset: self.next_offset,
+                    opened_at: self.now,
+                };
+                self.transactions.note_batch(producer.id, open);
             }
             let remembered = RememberedBatch {
                 base_sequence: producer.base_sequence,
@@ -257,6 +305,26 @@ impl PartitionState {
         }
     }
 
+    fn forget_expired(&mut self) {
+        self.producers.forget_silent(self.now, &self.transactions);
+        self.message_ids.forget_expired(self.now);
+    }
+
+    fn end_transaction(
+        &mut self,
+        index: LogIndex,
+        marker: Marker,
+        changes: &mut Vec<Change>,
+    ) -> Outcome {
+        let place = MarkerPlace {
+            index,
+            next_offset: self.next_offset,
+            now: self.now,
+        };
+        changes.extend(self.transactions.end(marker, place).map(Change::Aborted));
+        Outcome::TransactionEnded
+    }
+
     fn append_identified(
         &mut self,
         index: LogIndex,
@@ -273,7 +341,7 @@ impl PartitionState {
         if !self.message_ids.has_room(records.len(), oldest) {
             return Outcome::Rejected(Rejection::MessageIdsFull);
         }
-        let outcome = self.append(index, &append.batch, FirstSequence::Zero, changes);
+        let outcome = self.append(index, &append.batch, PLAIN, changes);
         if let Outcome::Appended { base_offset, .. } = outcome {
             self.message_ids.window_ms = append.window_ms;
             self.message_ids.forget_expired(self.now);
@@ -377,6 +445,7 @@ impl PartitionState {
             done.finished_at = now.min(done.finished_at);
         }
         self.producers.set_clock(now);
+        self.transactions.set_clock(now);
         self.message_ids.set_clock(now);
     }
 

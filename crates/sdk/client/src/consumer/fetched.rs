@@ -35,6 +35,7 @@ pub(super) struct Batches {
     pub(super) start: Offset,
     /// The offset after the batches. Records between the last one and this offset were removed.
     pub(super) next: Offset,
+    pub(super) log_start: Offset,
     /// Records from this offset on were not requested.
     pub(super) end: Option<Offset>,
     /// The permits for the prefetch budget that the batches use.

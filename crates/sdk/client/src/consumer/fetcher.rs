@@ -277,6 +277,7 @@ impl Fetcher {
                 batches,
                 start,
                 next,
+                log_start: Offset::new(response.log_start),
                 end: self.end,
                 _room: match room {
                     Some(room) => room,
@@ -285,7 +286,7 @@ impl Fetcher {
             };
             self.hand_over(Event::Batches(batches)).await?;
         } else if next > start {
-            // Compaction has removed everything up to there.
+            // Everything up to there is aborted, or was removed by compaction.
             self.hand_over(Event::Located(next)).await?;
         }
         // If the first records are deleted before a record arrives, the start offset changes.

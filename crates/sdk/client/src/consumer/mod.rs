@@ -69,6 +69,7 @@ struct Assigned {
     topic_id: Option<TopicId>,
     /// Offset of the next record that `poll` returns. Unknown until the start position has been resolved.
     position: Option<Offset>,
+    log_start: Option<Offset>,
     fetcher: Option<AbortOnDropHandle<()>>,
     /// Reading has ended with an error.
     has_failed: bool,
@@ -159,6 +160,16 @@ impl Consumer {
             partition,
         };
         self.assigned.get(&source)?.position
+    }
+
+    /// Returns the log start offset of this partition at the time when its last returned records were read. Missing offsets
+    /// below it were deleted. Those above it belong to aborted transactions, or were removed by compaction.
+    pub fn log_start(&self, topic: &TopicName, partition: PartitionIndex) -> Option<Offset> {
+        let source = PartitionName {
+            topic: topic.clone(),
+            partition,
+        };
+        self.assigned.get(&source)?.log_start
     }
 
     /// Returns up to `max_records` records. Waits for the first record, and adds further records only if they
@@ -277,6 +288,7 @@ impl Consumer {
             fetcher: Some(AbortOnDropHandle::new(tokio::spawn(
                 StaleReads::current().observe(fetcher.run()),
             ))),
+            log_start: None,
             has_failed: false,
         };
         self.assigned.insert(source, assigned);
@@ -386,6 +398,7 @@ impl Consumer {
         match fetched.event {
             Event::Located(offset) => assigned.position = Some(offset),
             Event::Batches(batches) => {
+                assigned.log_start = Some(batches.log_start);
                 let share = self.core.channels.principal_share();
                 self.current = Some(Current::new(fetched.source, batches, share));
             }

@@ -159,7 +159,7 @@ impl Expiring {
             .min(end.max(fetched.log_start));
         if gone_to > backlog.ledger().next(source) {
             // Otherwise, a partition without records would be checked forever.
-            reading.stop_at(source, gone_to, backlog, report);
+            reading.stop_at(source, gone_to, fetched.log_start, backlog, report);
         }
         for record in fetched.records {
             let offset = record.offset;
@@ -169,7 +169,7 @@ impl Expiring {
             }
             if offset >= backlog.ledger().next(source) {
                 // Prevents the reader from returning the message again.
-                reading.stop_at(source, offset, backlog, report);
+                reading.stop_at(source, offset, fetched.log_start, backlog, report);
                 backlog.progress_mut().note_read(place);
             }
             let open = backlog.ledger().open(place);

@@ -335,7 +335,10 @@ impl Reading {
             let offsets = [(source.partition, offset)].into();
             self.move_back(0, source.origin, offsets, backlog);
         }
-        self.skip_to(source, offset, backlog, report);
+        if offset > backlog.ledger().next(source) {
+            let log_start = self.reader.log_start(source).unwrap_or(offset);
+            self.skip_to(source, offset, log_start, backlog, report);
+        }
         backlog.progress_mut().note_read(place);
         let message = self.message(record, source.origin);
         if self.is_redriven_too_often(&message, backlog.ledger()) {

@@ -49,11 +49,12 @@ impl Reading {
         &mut self,
         source: Source,
         offset: Offset,
+        log_start: Offset,
         backlog: &mut Backlog,
         report: &Report,
     ) {
         self.reader.stop(source);
-        self.skip_to(source, offset, backlog, report);
+        self.skip_to(source, offset, log_start, backlog, report);
     }
 
     /// Skips dead letters before `start`, which are past their retention.
@@ -68,7 +69,7 @@ impl Reading {
         let source = Source { origin, partition };
         let (offsets, next) = (ledger.redriven_offsets(partition), ledger.next(source));
         if offsets.is_some_and(|offsets| offsets.count_in(next..start) > 0) {
-            self.stop_at(source, start, backlog, report);
+            self.stop_at(source, start, start, backlog, report);
         }
     }
 
@@ -93,7 +94,7 @@ impl Reading {
         let end = offsets.and_then(Ranges::end).unwrap_or(Offset::new(0));
         let is_redriven = offsets.is_some_and(|offsets| offsets.contains(offset));
         if offset.advance(1) >= end {
-            self.stop_at(source, offset.min(end), backlog, report);
+            self.stop_at(source, offset.min(end), offset, backlog, report);
         }
         is_redriven
     }
@@ -119,11 +120,13 @@ impl Reading {
         });
     }
 
-    /// Skips to `offset`: the log has no messages between the next offset and this one.
+    /// Skips to `offset`: the log has no messages between the next offset and this one. Those of the topic have expired
+    /// only if they are below `log_start`. Other gaps are aborted transactions.
     pub(super) fn skip_to(
         &self,
         source: Source,
         offset: Offset,
+        log_start: Offset,
         backlog: &mut Backlog,
         report: &Report,
     ) {
@@ -134,7 +137,7 @@ impl Reading {
         let count = match source.origin {
             // Messages deleted before the subscription started are not counted.
             Origin::Topic if start == Offset::new(0) => 0,
-            Origin::Topic => offset.get() - start.get(),
+            Origin::Topic => offset.min(log_start).get().saturating_sub(start.get()),
             Origin::DeadLetters => {
                 let offsets = backlog.ledger().redriven_offsets(source.partition);
                 let count = offsets.map_or(0, |offsets| offsets.count_in(start..offset));

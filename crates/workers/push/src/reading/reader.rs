@@ -68,6 +68,12 @@ impl Reader {
         self.sources.contains_key(&source)
     }
 
+    /// The log start offset when the last messages of a source were read.
+    pub(crate) fn log_start(&mut self, source: Source) -> Option<Offset> {
+        let (topic, consumer) = self.of(source.origin);
+        consumer.log_start(topic, source.partition)
+    }
+
     pub(crate) fn start(&mut self, source: Source, next: Offset) {
         self.sources.insert(source, next);
         if self.wanted_at.is_some() {

@@ -158,7 +158,7 @@ pub(crate) async fn measure(
         let from = |offset: Offset| high_watermark.get().saturating_sub(offset.get());
         let mut messages = from(known.next) + known.open;
         match oldest.get(&partition) {
-            // Retention or compaction has removed all of them.
+            // All of them are deleted or aborted.
             Some(None) => continue,
             Some(Some(first)) => {
                 messages = messages.min(from(first.offset));

@@ -129,10 +129,11 @@ impl Partition {
         let start = done.unwrap_or(Offset::ZERO).max(published.log_start);
         let until = match run {
             Some(run) => run.clean_to,
-            None if config.min_compaction_lag_ms == 0 => published.high_watermark,
+            None if config.min_compaction_lag_ms == 0 => published.stable_offset,
             None => {
                 let oldest = plan.now.minus_millis(config.min_compaction_lag_ms);
-                positions::first_since(log, cell, oldest).await?
+                let first_recent = positions::first_since(log, cell, oldest).await?;
+                first_recent.min(published.stable_offset)
             }
         };
         let until = until.max(start);

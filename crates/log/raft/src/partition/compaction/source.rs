@@ -1,10 +1,10 @@
-//! Reads all records of a partition for its compaction.
+//! Reads the records of a partition for its compaction, without those that are aborted.
 
 use flotilla_state::partition::{RewrittenBatch, append_time};
 use flotilla_storage::GroupLog;
-use flotilla_types::{LogIndex, Offset, Timestamp};
+use flotilla_types::{Defect, LogIndex, Offset, Timestamp};
 
-use crate::machine::PartitionCell;
+use crate::machine::{PartitionCell, PurgeCount};
 use crate::positions::{ReadError, batch_of, batches_at, find, hole_at, read_entries};
 
 /// Bytes of entries that are read at a time.
@@ -47,6 +47,7 @@ impl<'a> Source<'a> {
             if self.offset >= self.until {
                 return Ok(Vec::new());
             }
+            let (start, purges) = (self.offset, self.cell.aborts().purge_count());
             let batches = match self.cell.place_of(self.offset) {
                 Some(place) => {
                     let batches = batches_at(self.log, self.cell, self.offset, place).await?;
@@ -54,10 +55,31 @@ impl<'a> Source<'a> {
                 }
                 None => self.read_log().await?,
             };
-            if let Some(batches) = batches.filter(|batches| !batches.is_empty()) {
-                return Ok(batches);
+            let Some(batches) = batches else { continue };
+            match self.without_aborted(batches, purges).await? {
+                Some(batches) if batches.is_empty() => {}
+                Some(batches) => return Ok(batches),
+                None => (self.offset, self.next) = (start, None),
             }
         }
+    }
+
+    /// `None` if the batches must be read again.
+    async fn without_aborted(
+        &self,
+        mut batches: Vec<RewrittenBatch>,
+        purges: PurgeCount,
+    ) -> Result<Option<Vec<RewrittenBatch>>, ReadError> {
+        let first = batches.iter().find(|one| one.batch.is_transactional());
+        let first = first.filter(|_| !Defect::CompactAborted.is_planted());
+        let Some(offsets) = first.map(|first| first.batch.base_offset()..self.offset) else {
+            return Ok(Some(batches));
+        };
+        let aborted = self.cell.aborts().within(self.log, offsets, purges).await?;
+        Ok(aborted.map(|aborted| {
+            batches.retain(|one| !aborted.contains(&one.batch));
+            batches
+        }))
     }
 
     fn wanted(&mut self, mut batches: Vec<RewrittenBatch>, end: Offset) -> Vec<RewrittenBatch> {
