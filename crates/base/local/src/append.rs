@@ -1,5 +1,6 @@
 //! Appends record batches to the partitions that this node leads.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -31,7 +32,18 @@ pub struct Append {
     pub batch: Bytes,
     pub timeout: Duration,
     pub order: AppendOrder,
+    /// Must be set if and only if the batch is transactional.
+    pub transaction: Option<AppendTransaction>,
     pub reply: AppendReply,
+}
+
+/// The transaction of a batch.
+#[derive(Clone, Debug)]
+pub struct AppendTransaction {
+    /// The transactional id of the producer.
+    pub id: Arc<str>,
+    /// The batch adds its partition to the transaction. Otherwise the producer must have added it.
+    pub joins: bool,
 }
 
 /// How a batch relates to the previous one for its partition.

@@ -11,9 +11,9 @@ use flotilla_types::Principal;
 use futures::future::BoxFuture;
 
 pub use append::{
-    Append, AppendOrder, AppendReceipt, AppendReply, Appender, Appending, PendingAppend,
+    Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, Appending, PendingAppend,
 };
-pub use read::{LogOffsets, PartitionReader, ReadLimits, ReadResult, ReadTarget};
+pub use read::{LogOffsets, ReadIsolation, PartitionReader, ReadLimits, ReadResult, ReadTarget};
 
 /// The broker of this process.
 pub trait LocalBroker: Send + Sync + 'static {

@@ -13,6 +13,16 @@ pub struct ReadTarget {
     pub topic_id: Option<TopicId>,
     pub partition: PartitionIndex,
     pub start: Offset,
+    pub isolation: ReadIsolation,
+}
+
+/// Which records of transactions a reader gets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReadIsolation {
+    /// Those of committed transactions, and only below the last stable offset.
+    #[default]
+    Committed,
+    Uncommitted,
 }
 
 /// How much one read returns.
@@ -30,7 +40,19 @@ pub struct ReadLimits {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOffsets {
     pub log_start: Offset,
+    /// From `log_start` to `high_watermark`.
+    pub last_stable: Offset,
     pub high_watermark: Offset,
+}
+
+impl LogOffsets {
+    /// The offset after the last record that a reader can get.
+    pub const fn end(self, isolation: ReadIsolation) -> Offset {
+        match isolation {
+            ReadIsolation::Committed => self.last_stable,
+            ReadIsolation::Uncommitted => self.high_watermark,
+        }
+    }
 }
 
 /// The next batches of a partition.
@@ -38,7 +60,7 @@ pub struct LogOffsets {
 pub struct ReadResult {
     /// Whole batches. The first one may begin before the position of the reader.
     pub batches: Vec<Bytes>,
-    /// The new position. In a compacted log, it may be after the end of the last batch.
+    /// The new position. It is after the end of the last batch if removed or aborted records follow that.
     pub next: Offset,
     pub log: LogOffsets,
     /// There is no majority, so this replica may be behind.

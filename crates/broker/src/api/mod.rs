@@ -60,7 +60,7 @@ impl Api {
         let sessions = Arc::new(Sessions::default());
         let metadata = Arc::new(MetadataService::new(node.clone()));
         let transactions = TransactionService::new(node.clone(), metadata.clone());
-        let produce = ProduceService::new(node.clone());
+        let produce = ProduceService::new(node.clone(), transactions.clone());
         let groups = Arc::new(GroupService::new(node.clone(), sessions.clone()));
         let jobs = Arc::new(JobService::new(node.clone(), sessions.clone()));
         let registry = Arc::new(RegistryService::new(node.clone(), sessions.clone()));

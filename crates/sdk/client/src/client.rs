@@ -126,6 +126,15 @@ impl Client {
         }
     }
 
+    /// A client over the same connections that also reads the records of open and aborted transactions. For its consumers,
+    /// fetches and offset lookups, a partition ends at the high watermark instead of the last stable offset.
+    #[must_use]
+    pub fn with_uncommitted_reads(&self) -> Self {
+        Self {
+            core: Arc::new(self.core.with_uncommitted_reads()),
+        }
+    }
+
     /// Creates a producer. Each producer has its own buffer and its own producer id for deduplication.
     pub fn producer(&self, config: ProducerConfig) -> Result<Producer, ClientError> {
         self.core.config.check_credentials()?;

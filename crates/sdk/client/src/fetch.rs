@@ -78,7 +78,7 @@ impl FetchOptions {
         Ok(())
     }
 
-    fn request(&self, wait: Duration) -> v1::FetchRequest {
+    fn request(&self, core: &Core, wait: Duration) -> v1::FetchRequest {
         v1::FetchRequest {
             topic: self.topic.to_string(),
             partition: self.partition.get(),
@@ -89,6 +89,7 @@ impl FetchOptions {
             no_forward: self.replica.is_some(),
             accepts_gaps: true,
             accepts_transactional: true,
+            isolation: core.isolation.into(),
             ..v1::FetchRequest::default()
         }
     }
@@ -117,7 +118,7 @@ async fn look(
     wait: Duration,
 ) -> Result<FetchedRecords, ClientError> {
     let send = |channel, _| async move {
-        let opened = open(channel, &options.request(wait)).await?;
+        let opened = open(channel, &options.request(core, wait)).await?;
         let (headers, responses, extensions) = opened.into_parts();
         let fetched = read_responses(core, options, responses).await?;
         Ok(Response::from_parts(headers, fetched, extensions))

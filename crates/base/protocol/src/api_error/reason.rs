@@ -20,6 +20,8 @@ pub enum ErrorReason {
     UnknownTransactionalId,
     /// With `VersionConflict`: the partition does not end at the offset that a conditional append expects.
     UnexpectedOffset,
+    /// With `PermissionDenied`: the caller may write to the topic, but not with this transactional id.
+    TransactionDenied,
 }
 
 impl ErrorReason {
@@ -32,6 +34,7 @@ impl ErrorReason {
         Self::NotInTransaction,
         Self::UnknownTransactionalId,
         Self::UnexpectedOffset,
+        Self::TransactionDenied,
     ];
 
     /// The reason as text, as sent and printed.
@@ -45,6 +48,7 @@ impl ErrorReason {
             Self::NotInTransaction => "NOT_IN_TRANSACTION",
             Self::UnknownTransactionalId => "UNKNOWN_TRANSACTIONAL_ID",
             Self::UnexpectedOffset => "UNEXPECTED_OFFSET",
+            Self::TransactionDenied => "TRANSACTION_DENIED",
         }
     }
 

@@ -7,7 +7,7 @@ use flotilla_protocol::limits::OFFSET_COMMITS_PER_REQUEST_MAX;
 use flotilla_protocol::services::{service_of_group, service_of_inbox};
 use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, v1};
-use flotilla_raft::Coordinator;
+use flotilla_raft::{Coordinator, Isolation};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, OffsetCommit};
 use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status};
 
 use super::membership::propose;
 use super::service::GroupService;
-use crate::api::records::offset_at_leader;
+use crate::api::records::{Wanted, offset_at_leader};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
 use crate::core::errors;
@@ -206,7 +206,10 @@ async fn require_below_end(
         return Ok(());
     }
     let this_node = Origin::default();
-    let ask = |spec| offset_at_leader(node, located, spec, &this_node, deadline);
+    let ask = |spec| {
+        let wanted = Wanted::new(spec, Isolation::Uncommitted);
+        offset_at_leader(node, located, wanted, &this_node, deadline)
+    };
     let range_above = async {
         let high_watermark = ask(OffsetSpec::Latest).await?;
         if offset <= high_watermark {

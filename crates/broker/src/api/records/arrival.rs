@@ -13,7 +13,7 @@ use metrics::Gauge;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::appending::Reply;
+use super::appending::{Intent, Reply};
 use super::payload;
 use super::retry_gate::Succession;
 
@@ -25,6 +25,7 @@ pub(crate) struct Arrival {
     pub(crate) kafka_rules: bool,
     /// As of `started`.
     pub(crate) first_sent_ms_ago: Option<u64>,
+    pub(crate) intent: Intent,
     pub(super) succession: Succession,
     pub(crate) started: Instant,
     pub(crate) deadline: Instant,
@@ -87,6 +88,7 @@ pub(crate) struct Parsed {
     pub(crate) no_forward: bool,
     pub(crate) kafka_rules: bool,
     pub(crate) first_sent_ms_ago: Option<u64>,
+    pub(crate) intent: Intent,
 }
 
 impl Parsed {
@@ -105,6 +107,7 @@ impl Parsed {
             let message = "after_previous refers to the previous request for a partition: set partition as well";
             return Err(ApiError::new(ErrorCode::InvalidArgument, message));
         }
+        let intent = Intent::read(&request)?;
         let payload = request.payload.ok_or_else(|| {
             let message = "the produce request has neither records nor a batch";
             ApiError::new(ErrorCode::InvalidArgument, message)
@@ -118,6 +121,7 @@ impl Parsed {
             no_forward: request.no_forward,
             kafka_rules: request.kafka_rules,
             first_sent_ms_ago: request.first_sent_ms_ago,
+            intent,
         })
     }
 }

@@ -13,7 +13,7 @@ use flotilla_local::{PartitionReader, ReadTarget};
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::fetch_client::FetchClient;
 use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, v1};
-use flotilla_raft::Partition;
+use flotilla_raft::{Ends, Isolation, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, Offset, Principal, TopicName};
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
 
 use super::fetch_request::FetchOptions;
-use super::list_offsets::{list_offsets, offset_at_leader, offset_in};
+use super::list_offsets::{Wanted, list_offsets, offset_at_leader, offset_in};
 use super::lost_position;
 use super::paced::PacedFetch;
 use super::plain_responses::PlainResponses;
@@ -225,6 +225,7 @@ impl FetchService {
         request.max_bytes = options.bytes_max as u32;
         request.plain_records = false;
         request.accepts_gaps = options.accepts_gaps;
+        request.accepts_transactional = options.accepts_transactional;
         let request = origin.offer_copy(origin.forward_stream(request, self.node.peers.cluster()));
         let client = FetchClient::new(channel.channel.clone());
         let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
@@ -255,11 +256,15 @@ impl FetchService {
             OffsetSpec::Earliest => Some(log_start),
             OffsetSpec::Latest | OffsetSpec::Timestamp(_) => None,
         };
-        let here_end = partition.high_watermark();
+        let (isolation, here) = (options.isolation, Ends::of(partition));
+        let here_end = here.at(isolation);
         let end_is_here = options.end_offset.is_some_and(|end| end <= here_end);
-        let look_up = |spec| self.look_up(partition, located, spec, origin);
+        let look_up_at = |spec, isolation| {
+            self.look_up(partition, located, Wanted::new(spec, isolation), origin)
+        };
+        let look_up = |spec| look_up_at(spec, isolation);
         let log_end = match start {
-            Some(start) if start <= here_end && (options.follow || end_is_here) => {
+            Some(start) if start <= here.high_watermark && (options.follow || end_is_here) => {
                 majority::note_if_missing(&self.node, located.group, origin);
                 here_end
             }
@@ -275,12 +280,17 @@ impl FetchService {
             OffsetSpec::Timestamp(_) => log_end.max(start),
             _ => log_end,
         };
-        if let Some(missing) = origin.missing_majority().filter(|_| start > log_end) {
+        // A reader may start behind an open transaction. It gets nothing until that has ended.
+        let mut last_start = log_end.max(here.high_watermark);
+        if start > last_start && isolation == Isolation::Committed {
+            last_start = Box::pin(look_up_at(OffsetSpec::Latest, Isolation::Uncommitted)).await?;
+        }
+        if let Some(missing) = origin.missing_majority().filter(|_| start > last_start) {
             return Err(missing.doubt(format_args!(
-                "offset {start} is after the end of the log at offset {log_end}"
+                "offset {start} is after the end of the log at offset {last_start}"
             )));
         }
-        check_start(start, log_start, log_end)?;
+        check_start(start, log_start, last_start)?;
         let from_log_start = matches!(options.start, OffsetSpec::Earliest);
         Ok(Span {
             start,
@@ -295,15 +305,15 @@ impl FetchService {
         &self,
         partition: &Partition,
         located: &Located,
-        spec: OffsetSpec,
+        wanted: Wanted,
         origin: &Origin,
     ) -> Result<Offset, ApiError> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
-        match offset_at_leader(&self.node, located, spec, &Origin::default(), deadline).await {
+        match offset_at_leader(&self.node, located, wanted, &Origin::default(), deadline).await {
             Ok(offset) => Ok(offset),
             Err(error) => {
                 majority::use_copy(&self.node, located.group, origin, error)?;
-                offset_in(&self.node, partition, located.topic, spec).await
+                offset_in(&self.node, partition, located.topic, wanted).await
             }
         }
     }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use flotilla_local::ReadTarget;
+use flotilla_local::{ReadIsolation, ReadTarget};
 use flotilla_protocol::limits::{FETCH_BYTES_DEFAULT, PACKED_BATCH_BYTES_MAX};
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
+use flotilla_raft::Isolation;
 use flotilla_types::limits::FETCH_BYTES_MAX;
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName};
 
@@ -33,6 +34,8 @@ pub(crate) struct FetchOptions {
     pub(crate) no_forward: bool,
     pub(crate) plain_records: bool,
     pub(crate) accepts_gaps: bool,
+    pub(crate) accepts_transactional: bool,
+    pub(crate) isolation: Isolation,
     /// The latest recovery from a lost majority before the client got its start offset.
     pub(crate) last_recovery: Option<u64>,
 }
@@ -71,6 +74,8 @@ impl FetchOptions {
             plain_records: request.plain_records,
             // This node converts batches to plain records itself.
             accepts_gaps: request.accepts_gaps || request.plain_records,
+            accepts_transactional: request.accepts_transactional || request.plain_records,
+            isolation: read_isolation(request.isolation)?,
             last_recovery: request.last_recovery,
         })
     }
@@ -91,8 +96,30 @@ impl FetchOptions {
             no_forward: true,
             plain_records: false,
             accepts_gaps: true,
+            accepts_transactional: true,
+            isolation: match target.isolation {
+                ReadIsolation::Committed => Isolation::Committed,
+                ReadIsolation::Uncommitted => Isolation::Uncommitted,
+            },
             last_recovery: None,
         }
+    }
+}
+
+pub(super) fn read_isolation(number: i32) -> Result<Isolation, ApiError> {
+    match v1::IsolationLevel::try_from(number) {
+        Ok(v1::IsolationLevel::Unspecified | v1::IsolationLevel::Committed) => {
+            Ok(Isolation::Committed)
+        }
+        Ok(v1::IsolationLevel::Uncommitted) => Ok(Isolation::Uncommitted),
+        Err(_) => Err(invalid(format!("isolation level {number} is unknown"))),
+    }
+}
+
+pub(super) const fn isolation_message(isolation: Isolation) -> v1::IsolationLevel {
+    match isolation {
+        Isolation::Committed => v1::IsolationLevel::Committed,
+        Isolation::Uncommitted => v1::IsolationLevel::Uncommitted,
     }
 }
 
@@ -134,6 +161,10 @@ mod tests {
             },
             v1::FetchRequest {
                 max_wait_ms: FETCH_WAIT_MS_MAX + 1,
+                ..request()
+            },
+            v1::FetchRequest {
+                isolation: 3,
                 ..request()
             },
             v1::FetchRequest {

@@ -1,8 +1,9 @@
-//! Converts fetch responses for clients that cannot read batches with gaps. Only compacted topics have such batches.
+//! Converts fetch responses for clients that cannot read batches with gaps, which compaction leaves, or transactional ones.
 
 use std::collections::VecDeque;
 
-use flotilla_batch::RecordBatch;
+use bytes::Bytes;
+use flotilla_batch::{BatchFormat, RecordBatch};
 use flotilla_compute::Share;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::Offset;
@@ -13,6 +14,18 @@ use crate::limits::GRPC_RECEIVED_BYTES_DEFAULT;
 
 /// Size from which on a response is full, in bytes. Batches become larger when they are divided.
 const FULL_BYTES: usize = GRPC_RECEIVED_BYTES_DEFAULT / 2;
+
+/// Replaces each transactional batch by a plain copy.
+pub(super) fn clear_transactional(batches: &mut [Bytes]) -> Result<(), ApiError> {
+    for bytes in batches {
+        if BatchFormat::peek(bytes).is_some_and(BatchFormat::is_transactional) {
+            // The stored checksum is verified first, so that the new one does not hide damage.
+            let batch = RecordBatch::parse(bytes.clone())?;
+            *bytes = batch.without_transaction().into_bytes();
+        }
+    }
+    Ok(())
+}
 
 /// Replaces each batch with gaps by several batches without them. Returns at least one response.
 pub(super) async fn divide(

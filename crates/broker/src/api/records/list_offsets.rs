@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use flotilla_protocol::v1::fetch_client::FetchClient;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
-use flotilla_raft::Partition;
+use flotilla_raft::{Ends, Isolation, Partition};
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use flotilla_types::{ErrorCode, NodeId, Offset, PartitionIndex, TopicId, TopicName};
 use futures::StreamExt;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Request;
 
+use super::fetch_request::{isolation_message, read_isolation};
 use super::surplus_limit::{self, Limit};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -30,12 +31,30 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// What to look up in each partition.
 #[derive(Clone, Copy, Debug)]
-struct Wanted {
+pub(crate) struct Wanted {
     spec: OffsetSpec,
+    isolation: Isolation,
     /// Return the log start offset after the next deletion by `retention_bytes`, if there is anything to delete.
     after_deletion: bool,
     /// The same for a deletion that does not wait for subscriptions.
     without_waiting: bool,
+}
+
+impl Wanted {
+    pub(crate) const fn new(spec: OffsetSpec, isolation: Isolation) -> Self {
+        Self {
+            spec,
+            isolation,
+            after_deletion: false,
+            without_waiting: false,
+        }
+    }
+}
+
+impl From<OffsetSpec> for Wanted {
+    fn from(spec: OffsetSpec) -> Self {
+        Self::new(spec, Isolation::Committed)
+    }
 }
 
 pub(crate) async fn list_offsets(
@@ -52,6 +71,7 @@ pub(crate) async fn list_offsets(
     }
     let wanted = Wanted {
         spec,
+        isolation: read_isolation(request.isolation)?,
         after_deletion: request.after_deletion,
         without_waiting: request.without_waiting,
     };
@@ -122,16 +142,11 @@ async fn partition_offset(
 pub(crate) async fn offset_at_leader(
     node: &Node,
     located: &Located,
-    spec: OffsetSpec,
+    wanted: impl Into<Wanted>,
     origin: &Origin,
     deadline: Instant,
 ) -> Result<Offset, ApiError> {
-    let wanted = Wanted {
-        spec,
-        after_deletion: false,
-        without_waiting: false,
-    };
-    let offset = ask_leader(node, located, wanted, origin, deadline).await?;
+    let offset = ask_leader(node, located, wanted.into(), origin, deadline).await?;
     offset.ok_or_else(|| errors::no_leader(&located.name, located.index))
 }
 
@@ -187,7 +202,7 @@ async fn ask_copy(
     let here = node.raft.partition(located.group);
     if let Some(copy) = here.filter(|copy| node.has_replica(located) && !copy.lacks_records()) {
         majority::use_copy(node, located.group, origin, error)?;
-        let offset = offset_in(node, &copy, located.topic, wanted.spec).await;
+        let offset = offset_in(node, &copy, located.topic, wanted).await;
         return offset.map(Some);
     }
     let replica = node.route_to_replica(located, Forwarding::of(origin, false));
@@ -228,7 +243,7 @@ async fn offset_here(
         });
         return Ok(config.and_then(|config| partition.surplus_end(&config)));
     }
-    let offset = offset_in(node, partition, topic, wanted.spec).await;
+    let offset = offset_in(node, partition, topic, wanted).await;
     offset.map(Some)
 }
 
@@ -237,15 +252,23 @@ pub(super) async fn offset_in(
     node: &Node,
     partition: &Partition,
     topic: TopicId,
-    spec: OffsetSpec,
+    wanted: Wanted,
 ) -> Result<Offset, ApiError> {
-    let offset = match spec {
+    let offset = match wanted.spec {
         OffsetSpec::Earliest => node.log_start(partition, topic).await?,
-        OffsetSpec::Latest => partition.high_watermark(),
+        OffsetSpec::Latest => {
+            let ends = Ends::of(partition);
+            match ends.at(wanted.isolation) {
+                // The first records of an open transaction may have expired.
+                end if end < ends.high_watermark => end.max(node.log_start(partition, topic).await?),
+                end => end,
+            }
+        }
         OffsetSpec::Timestamp(timestamp) => {
             let log_start = node.log_start(partition, topic).await?;
             let offset = partition.offset_at(timestamp).await;
-            offset.map_err(errors::from_read)?.max(log_start)
+            let offset = offset.map_err(errors::from_read)?;
+            offset.min(wanted.isolation.end(partition)).max(log_start)
         }
         OffsetSpec::Offset(offset) => offset,
     };
@@ -283,7 +306,7 @@ fn ask_for(located: &Located, wanted: Wanted) -> v1::ListOffsetsRequest {
         after_deletion: wanted.after_deletion,
         without_waiting: wanted.without_waiting,
         available_only: false,
-        isolation: v1::IsolationLevel::Committed.into(),
+        isolation: isolation_message(wanted.isolation).into(),
     }
 }
 

@@ -38,7 +38,7 @@ mod validation;
 pub(crate) use appending::LocalAppender;
 pub(crate) use fetch::{FetchResponses, FetchService};
 pub(crate) use fetch_route::FetchRoute;
-pub(crate) use list_offsets::{list_offsets, offset_at_leader};
+pub(crate) use list_offsets::{Wanted, list_offsets, offset_at_leader};
 pub(crate) use own_records::{ReadUntil, read_own, read_own_for};
 pub(crate) use payload::record_bytes;
 pub(crate) use produce::{ProduceResponses, ProduceService};

@@ -33,6 +33,7 @@ use super::retry_gate::RetryGate;
 use super::submission::{Submission, SubmitError};
 use super::unknown_producer::UnknownProducer;
 use super::validation::SchemasInForce;
+use crate::api::transactions::TransactionService;
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -51,6 +52,7 @@ pub(crate) struct PipelineKey {
 pub(crate) struct Pipeline {
     node: Arc<Node>,
     schemas: Arc<SchemasInForce>,
+    transactions: Arc<TransactionService>,
     origin: Origin,
     share: Share,
     key: PipelineKey,
@@ -85,6 +87,7 @@ impl Pipeline {
         Self {
             node: Arc::clone(&service.node),
             schemas: Arc::clone(&service.schemas),
+            transactions: Arc::clone(&service.transactions),
             share: origin.share(),
             origin,
             key,
@@ -316,7 +319,8 @@ impl Pipeline {
         let submitted = Instant::now();
         let unknown = UnknownProducer::of(arrival, self.node.state().format_level(), now);
         let rule = unknown.rule(self.in_flight.len());
-        let mut submitting = Box::pin(submission.submit(partition.clone(), rule, now));
+        let terms = arrival.intent.terms(rule, &self.transactions, located);
+        let mut submitting = Box::pin(submission.submit(partition.clone(), terms, now));
         let taken = match timeout_at(arrival.deadline, &mut submitting).await {
             Ok(Ok(taken)) => taken,
             Ok(Err(SubmitError::Refused(error))) => return Err(Outcome::Failed(error)),
@@ -402,7 +406,7 @@ impl Pipeline {
             kafka_rules: arrival.kafka_rules,
             first_sent_ms_ago: arrival.age_ms(),
             payload: Some(arrival.payload.clone()),
-            ..v1::ProduceRequest::default()
+            ..arrival.intent.to_request()
         };
         let response = forward.send(request).await.map_err(Outcome::Elsewhere)?;
         self.node.meters.forwarded.increment(1);

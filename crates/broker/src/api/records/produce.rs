@@ -20,6 +20,7 @@ use super::intake::Intake;
 use super::paced::{admit_call, throttle_ms};
 use super::submission::Submission;
 use super::validation::SchemasInForce;
+use crate::api::transactions::TransactionService;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall, route};
 use crate::core::meters::count_error;
 use crate::core::node::{Node, shutting_down};
@@ -37,17 +38,19 @@ pub(crate) struct ProduceService {
     /// Limits the total size of produce requests. One permit is one byte.
     pub(super) room: Arc<Semaphore>,
     pub(super) schemas: Arc<SchemasInForce>,
+    pub(super) transactions: Arc<TransactionService>,
     round_robin: Arc<Mutex<u32>>,
 }
 
 impl ProduceService {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
+    pub(crate) fn new(node: Arc<Node>, transactions: Arc<TransactionService>) -> Self {
         let room = node.config.produce_bytes_in_flight_max;
         let room = room.clamp(GRPC_MESSAGE_BYTES_MAX, Semaphore::MAX_PERMITS);
         Self {
             node,
             room: Arc::new(Semaphore::new(room)),
             schemas: Arc::default(),
+            transactions,
             round_robin: Arc::default(),
         }
     }

@@ -11,10 +11,10 @@ use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{AppendError, Appended, Partition, Submitted, Ticket};
-use flotilla_state::partition::{FirstBatchRule, IdentifiedRecord};
+use flotilla_state::partition::IdentifiedRecord;
 use flotilla_types::{MessageId, Offset, SourcePosition, Term, Timestamp};
 
-use super::appending::BatchRules;
+use super::appending::{BatchRules, Terms};
 use super::payload;
 use super::response::{RecordPlace, Stored};
 use super::validation::{SchemasInForce, Unvalidated, validate};
@@ -139,7 +139,7 @@ impl Submission {
     pub(crate) async fn submit(
         self,
         partition: Partition,
-        rule: FirstBatchRule,
+        terms: Terms,
         now: Timestamp,
     ) -> Result<Taken, SubmitError> {
         let (batch, position) = match self {
@@ -147,11 +147,9 @@ impl Submission {
             Self::Positioned(batch, position) => (batch, Some(position)),
             Self::Identified(records, batch) => return records.submit(batch, partition, now).await,
         };
-        let ticket = partition
-            .submit_with(&batch, position.as_ref(), rule, now)
-            .await;
+        let ticket = terms.submit(&batch, position.as_ref(), &partition, now).await?;
         Ok(Taken {
-            ticket: Some(ticket.map_err(SubmitError::Append)?),
+            ticket: Some(ticket),
             slots: Vec::new(),
             batch: Some(batch),
             term: partition.leadership().epoch.to_term(),

@@ -20,6 +20,7 @@ impl KafkaError {
     pub(crate) const COORDINATOR_NOT_AVAILABLE: Self = Self(15);
     pub(crate) const NOT_COORDINATOR: Self = Self(16);
     pub(crate) const INVALID_TOPIC: Self = Self(17);
+    pub(crate) const NOT_ENOUGH_REPLICAS: Self = Self(19);
     pub(crate) const INVALID_REQUIRED_ACKS: Self = Self(21);
     pub(crate) const ILLEGAL_GENERATION: Self = Self(22);
     pub(crate) const INCONSISTENT_GROUP_PROTOCOL: Self = Self(23);

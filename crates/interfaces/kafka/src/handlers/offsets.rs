@@ -7,6 +7,7 @@ use flotilla_client::{
     TopicName,
 };
 
+use super::fetch::READ_COMMITTED;
 use super::repeats::merged_distinct;
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
@@ -34,9 +35,9 @@ pub(super) async fn list(
 ) -> Handled {
     let version = call.version;
     let _replica = request.i32()?;
-    if version >= 2 {
-        let _isolation = request.i8()?;
-    }
+    let is_committed = version >= 2 && request.i8()? == READ_COMMITTED;
+    let uncommitted = client.with_uncommitted_reads();
+    let client = if is_committed { client } else { &uncommitted };
     let topics = request.array(|request| {
         let name = request.string()?;
         let partitions = request.array(|request| {
@@ -206,7 +207,7 @@ pub(super) async fn of_epochs(
         Ok((name, partitions))
     })?;
     // A client that has read beyond the end of a copy would conclude that the log was truncated.
-    let client = &client.with_confirmed_reads();
+    let client = &client.with_confirmed_reads().with_uncommitted_reads();
     let mut found = Vec::with_capacity(topics.len());
     for (name, partitions) in merged_distinct(topics) {
         let mut ends = Vec::with_capacity(partitions.len());

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_batch::BatchFormat;
+use flotilla_client::group_names::escape;
 use flotilla_client::{
-    ApiError, ClientError, ErrorCode, Offset, PartitionIndex, Timestamp, TopicName,
+    ApiError, ClientError, ErrorCode, ErrorReason, Offset, PartitionIndex, Timestamp, TopicName,
 };
 use flotilla_ingress::told_errors;
-use flotilla_local::{Append, AppendOrder, AppendReceipt, AppendReply, Appender, PendingAppend};
+use flotilla_local::{Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, PendingAppend};
 use tokio::time::Instant;
 
 use super::response_error::ResponseError;
@@ -22,6 +23,10 @@ use crate::session::throttle::produce_debt;
 
 /// The first version with topic ids.
 const TOPIC_ID_SINCE: i16 = 13;
+/// The first version whose clients know `TRANSACTION_ABORTABLE`.
+const ABORTABLE_SINCE: i16 = 11;
+/// From this version on, a batch adds its partition to the transaction.
+const JOINS_TRANSACTION_SINCE: i16 = 12;
 /// Without credentials, each of this many topics and partitions gets an error. With more, the connection is closed.
 const UNAUTHENTICATED_ITEMS_MAX: usize = 64;
 /// The least timeout with `acks` 0 or 1.
@@ -34,6 +39,7 @@ const BEHIND_FAILED_BATCH: &str = "the batch was not stored, because an earlier 
 /// A request whose batches are in flight.
 pub(super) struct Sent {
     acks: i16,
+    is_transactional: bool,
     topics: Partitions<SentBatch>,
 }
 
@@ -53,6 +59,9 @@ fn refused(error: ClientError) -> ResponseError {
     if !error.code().is_retryable() || error.code() == ErrorCode::ChecksumMismatch {
         tracing::warn!(%error, "refused a record batch of a Kafka client");
     }
+    if error.reason() == Some(ErrorReason::InvalidTransactionState) {
+        return ResponseError::new(KafkaError::INVALID_TXN_STATE, error.to_string());
+    }
     let mut error = ResponseError::from(error);
     if error.code == KafkaError::LEADER_NOT_AVAILABLE {
         // Kafka's producers try again after this error.
@@ -61,12 +70,42 @@ fn refused(error: ClientError) -> ResponseError {
     error
 }
 
+/// Like `refused`, with the codes that Kafka has for transactional producers in this version.
+fn refused_in_transaction(error: ClientError, version: i16) -> ResponseError {
+    let code = match (error.reason(), error.code()) {
+        (Some(ErrorReason::TransactionDenied | ErrorReason::TransactionsUnsupported), _) => {
+            Some(KafkaError::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        }
+        (Some(ErrorReason::UnknownTransactionalId), _) => {
+            Some(KafkaError::INVALID_PRODUCER_ID_MAPPING)
+        }
+        (Some(ErrorReason::NotInTransaction), _) if version >= ABORTABLE_SINCE => {
+            Some(KafkaError::TRANSACTION_ABORTABLE)
+        }
+        (Some(ErrorReason::NotInTransaction), _) => Some(KafkaError::INVALID_TXN_STATE),
+        (Some(ErrorReason::ConcurrentTransactions), _) if version >= JOINS_TRANSACTION_SINCE => {
+            Some(KafkaError::CONCURRENT_TRANSACTIONS)
+        }
+        // All clients retry after this error, and know that the batch was not stored.
+        (_, ErrorCode::Overloaded) if error.exceeded_quota().is_none() => {
+            Some(KafkaError::NOT_ENOUGH_REPLICAS)
+        }
+        (_, ErrorCode::CoordinatorFull) => Some(KafkaError::POLICY_VIOLATION),
+        _ => None,
+    };
+    let error = refused(error);
+    ResponseError::new(code.unwrap_or(error.code), error.message)
+}
+
 pub(super) async fn send(
     call: &Call,
     appender: &mut dyn Appender,
     request: &mut Reader,
 ) -> Result<Sent, FatalRequestError> {
-    let transactional_id = request.nullable_string()?;
+    let transaction = request.nullable_string()?.map(|id| AppendTransaction {
+        id: escape(&id).into(),
+        joins: call.version >= JOINS_TRANSACTION_SINCE,
+    });
     let acks = request.i16()?;
     let timeout_ms = request.i32()?;
     let topics = TopicKey::read_all(request, call.field_since(TOPIC_ID_SINCE), |request| {
@@ -89,18 +128,19 @@ pub(super) async fn send(
     let can_retry = acks != 0 && batches.clone().all(is_idempotent);
     let over_quota = await_turn(call, bytes, can_retry.then_some(timeout)).await?;
     let request_error = match acks {
-        _ if transactional_id.is_some() => Some((
-            KafkaError::INVALID_REQUEST,
-            "transactions are not supported",
-        )),
         -1..=1 => (over_quota.as_ref()).map(|error| (error.code, error.message.as_str())),
         _ => Some((
             KafkaError::INVALID_REQUIRED_ACKS,
             "acks must be 0, 1 or all",
         )),
     };
-    let topics = append_all(call, appender, topics, timeout, request_error).await;
-    Ok(Sent { acks, topics })
+    let transaction = transaction.as_ref();
+    let topics = append_all(call, appender, topics, timeout, transaction, request_error).await;
+    Ok(Sent {
+        acks,
+        is_transactional: transaction.is_some(),
+        topics,
+    })
 }
 
 /// In Kafka, the timeout is the time to wait for followers, so clients that do not ask for that may send any value.
@@ -118,6 +158,7 @@ async fn append_all(
     appender: &mut dyn Appender,
     topics: Partitions<(i32, Option<Bytes>)>,
     timeout: Duration,
+    transaction: Option<&AppendTransaction>,
     request_error: Option<(KafkaError, &str)>,
 ) -> Partitions<SentBatch> {
     let caller = call.session.caller().await;
@@ -138,7 +179,7 @@ async fn append_all(
                 (Some((error, message)), _, _) => Err(ResponseError::new(*error, *message)),
                 (None, Err(error), _) => Err(ResponseError::new(*error, "there is no such topic")),
                 (None, Ok(_), Err(error)) => Err(ResponseError::new(error, BEHIND_FAILED_BATCH)),
-                (None, Ok(name), Ok(order)) => prepare(name, index, batch, timeout, order),
+                (None, Ok(name), Ok(order)) => prepare(name, index, batch, timeout, order, transaction),
             };
             let outcome = prepared.map(|(append, pending)| {
                 appends.push(append);
@@ -181,6 +222,7 @@ fn prepare(
     batch: Bytes,
     timeout: Duration,
     order: AppendOrder,
+    transaction: Option<&AppendTransaction>,
 ) -> Result<(Append, PendingAppend), ResponseError> {
     let format = BatchFormat::peek(&batch)
         .ok_or_else(|| unsupported(KafkaError::INVALID_RECORD, "the record batch is incomplete"))?;
@@ -192,9 +234,9 @@ fn prepare(
             message,
         ));
     }
-    if format.is_transactional() {
-        let message = "transactions are not supported";
-        return Err(unsupported(KafkaError::INVALID_REQUEST, message));
+    if format.is_transactional() && transaction.is_none() {
+        let message = "the batch is transactional, but the request has no transactional id";
+        return Err(unsupported(KafkaError::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message));
     }
     let index = u32::try_from(index).map_err(|_| {
         ResponseError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION, "unknown partition")
@@ -206,6 +248,7 @@ fn prepare(
         batch,
         timeout,
         order,
+        transaction: transaction.filter(|_| format.is_transactional()).cloned(),
         reply,
     };
     Ok((append, pending))
@@ -241,6 +284,11 @@ impl Sent {
         let mut response = call.start_response();
         let mut topics = Vec::with_capacity(self.topics.len());
         let mut turns = Vec::new();
+        let is_transactional = self.is_transactional;
+        let refusal = |error: ApiError| match is_transactional {
+            true => refused_in_transaction(error.into(), call.version),
+            false => refused(error.into()),
+        };
         for (topic, batches) in self.topics {
             let mut partitions = Vec::with_capacity(batches.len());
             for (index, turn, sent) in batches {
@@ -248,7 +296,7 @@ impl Sent {
                     Ok(sent) => {
                         let receipt = sent.wait().await;
                         let details = (log_start_of(&receipt), refused_records_of(&receipt));
-                        (details, receipt.map_err(|error| refused(error.into())))
+                        (details, receipt.map_err(refusal))
                     }
                     Err(refused) => ((None, Vec::new()), Err(refused)),
                 };

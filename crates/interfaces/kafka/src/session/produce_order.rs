@@ -233,6 +233,8 @@ impl Turn {
             | KafkaError::LEADER_NOT_AVAILABLE
             | KafkaError::NOT_LEADER_OR_FOLLOWER
             | KafkaError::REQUEST_TIMED_OUT
+            | KafkaError::NOT_ENOUGH_REPLICAS
+            | KafkaError::CONCURRENT_TRANSACTIONS
             | KafkaError::KAFKA_STORAGE_ERROR
             | KafkaError::UNKNOWN_TOPIC_ID => true,
             // The batch is split, and its parts keep their sequence numbers.

@@ -93,8 +93,9 @@ impl Admin {
 
     async fn ask_for_offsets(
         &self,
-        request: v1::ListOffsetsRequest,
+        mut request: v1::ListOffsetsRequest,
     ) -> Result<Vec<v1::PartitionOffset>, ClientError> {
+        request.isolation = self.core.isolation.into();
         let send = |channel, timeout| {
             let request = within(timeout, request.clone());
             async move { FetchClient::new(channel).list_offsets(request).await }

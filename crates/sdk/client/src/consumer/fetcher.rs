@@ -226,7 +226,7 @@ impl Fetcher {
             max_records: None,
             no_forward,
             plain_records: false,
-            isolation: v1::IsolationLevel::Committed.into(),
+            isolation: self.core.isolation.into(),
             accepts_transactional: true,
             accepts_gaps: true,
             last_recovery: self.last_recovery,

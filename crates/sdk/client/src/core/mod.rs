@@ -7,6 +7,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::v1::IsolationLevel;
 use flotilla_protocol::ApiError;
 use flotilla_types::ErrorCode;
 use tokio::time::{self, Instant};
@@ -29,6 +30,7 @@ pub(crate) struct Core {
     pub(crate) metadata: Arc<Metadata>,
     /// Consumers read from replicas in this zone.
     pub(crate) zone: Option<Arc<str>>,
+    pub(crate) isolation: IsolationLevel,
     service_leaders: ServiceLeaders,
     full_disk_timeout: Option<Duration>,
     no_majority_timeout: Option<Duration>,
@@ -61,6 +63,7 @@ impl Core {
             service_leaders: ServiceLeaders::default(),
             full_disk_timeout: None,
             zone: None,
+            isolation: IsolationLevel::Committed,
             no_majority_timeout: None,
         }
     }
@@ -71,6 +74,7 @@ impl Core {
         Self {
             full_disk_timeout: self.full_disk_timeout,
             zone: self.zone.clone(),
+            isolation: self.isolation,
             no_majority_timeout: self.no_majority_timeout,
             ..Self::new(config, channels)
         }
@@ -108,12 +112,21 @@ impl Core {
         }
     }
 
+    /// Uses the same connections and metadata, for reads that include open and aborted transactions.
+    pub(crate) fn with_uncommitted_reads(&self) -> Self {
+        Self {
+            isolation: IsolationLevel::Uncommitted,
+            ..self.share()
+        }
+    }
+
     fn share(&self) -> Self {
         Self {
             config: self.config.clone(),
             channels: Arc::clone(&self.channels),
             metadata: Arc::clone(&self.metadata),
             zone: self.zone.clone(),
+            isolation: self.isolation,
             service_leaders: ServiceLeaders::default(),
             full_disk_timeout: self.full_disk_timeout,
             no_majority_timeout: self.no_majority_timeout,

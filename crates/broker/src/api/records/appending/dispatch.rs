@@ -153,6 +153,7 @@ impl Dispatch {
             no_forward: parsed.no_forward,
             kafka_rules: parsed.kafka_rules,
             first_sent_ms_ago: parsed.first_sent_ms_ago,
+            intent: parsed.intent,
             succession,
             started,
             deadline,
@@ -180,6 +181,7 @@ impl Dispatch {
         let topic = Resource::Topic(parsed.name.as_str());
         self.node()
             .allow(&self.origin, AccessAction::Publish, topic)?;
+        parsed.intent.admit(&self.service.node, &self.origin).await?;
         if let Some(index) = parsed.partition {
             return Ok(index);
         }

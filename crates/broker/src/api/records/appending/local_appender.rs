@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::dispatch::Dispatch;
+use super::intent::Intent;
 use super::pipeline_set::{PipelineSet, PipelineStarter};
 use super::reply::Reply;
 use crate::api::records::arrival::Parsed;
@@ -99,6 +100,10 @@ async fn enqueue(dispatch: &mut Dispatch, append: Append) {
         no_forward: true,
         kafka_rules: true,
         first_sent_ms_ago: None,
+        intent: Intent {
+            transaction: append.transaction,
+            expected_offset: None,
+        },
     };
     dispatch.enqueue(parsed, succession, reply).await;
 }

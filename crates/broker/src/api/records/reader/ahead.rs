@@ -2,7 +2,7 @@
 
 use flotilla_net::ConnectionHandle;
 use flotilla_net::memory::{Lease, budget};
-use flotilla_raft::{Batches, Cursor, Partition};
+use flotilla_raft::{Batches, Cursor, Isolation, Partition};
 use flotilla_types::Offset;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
@@ -26,6 +26,7 @@ pub(super) struct Ahead {
 /// What to read in advance.
 pub(super) struct AheadPlan {
     pub(super) partition: Partition,
+    pub(super) isolation: Isolation,
     pub(super) position: Offset,
     pub(super) cursor: Option<Cursor>,
     pub(super) end: Offset,
@@ -82,8 +83,8 @@ impl AheadPlan {
             && let Some(mut lease) =
                 pool.reserve_spare(worst_case(bytes_max), self.connection.as_ref())
             && let Ok(read) = self
-                .partition
-                .read(self.position, self.cursor, bytes_max, self.log_start)
+                .isolation
+                .read(&self.partition, (self.position, self.cursor), bytes_max, self.log_start)
                 .await
         {
             lease.settle(bytes_of(&read));

@@ -6,7 +6,7 @@ use flotilla_batch::RecordBatch;
 use flotilla_local::{LogOffsets, PartitionReader, ReadLimits, ReadResult};
 use flotilla_net::memory::{Lease, budget};
 use flotilla_protocol::ApiError;
-use flotilla_raft::{Batches, Cursor, Leadership, Partition};
+use flotilla_raft::{Batches, Cursor, Ends, Isolation, Leadership, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::Offset;
@@ -40,7 +40,8 @@ pub(crate) struct LocalReader {
     located: Located,
     position: Offset,
     cursor: Option<Cursor>,
-    /// The end of the log when the reader was opened. This replica may not have all records up to it yet.
+    isolation: Isolation,
+    /// The end for this reader when it was opened. This replica may not have all records up to it yet.
     log_end: Offset,
     ahead: Option<(Ahead, SemaphorePermit<'static>)>,
     memory: ReadMemory,
@@ -78,6 +79,7 @@ impl LocalReader {
             located,
             position: span.start,
             cursor: None,
+            isolation: options.isolation,
             log_end: span.log_end,
             ahead: None,
             has_read: false,
@@ -92,9 +94,12 @@ impl LocalReader {
         let log_start = self.node.log_start(&self.partition, self.located.topic);
         let log_start = log_start.await?;
         // Taken before the read, so that a position below it means that the read has left records.
-        let here_end = self.partition.high_watermark();
-        let log_end = here_end.max(self.log_end);
+        let ends = Ends::of(&self.partition);
+        let here_end = ends.at(self.isolation);
+        // The start was checked when the reader was opened, and may be beyond the end of this replica.
+        let log_end = ends.high_watermark.max(self.log_end).max(self.position);
         check_start(self.position, log_start, log_end)?;
+        let start = self.position;
         let is_copy = majority::missing(&self.node, self.located.group).is_some();
         let mut batches = Vec::new();
         if limits.bytes_max > 0 {
@@ -104,12 +109,22 @@ impl LocalReader {
                 require_leader(&self.node, &self.located)?;
             }
         }
+        let high_watermark = log_end.max(self.position);
+        let readable_end = here_end.max(self.log_end);
+        let last_stable = match self.isolation {
+            // A read can pass the earlier end, but only over stable records.
+            Isolation::Committed if self.position > start => readable_end.max(self.position),
+            Isolation::Committed => readable_end,
+            Isolation::Uncommitted if ends.stable == ends.high_watermark => high_watermark,
+            Isolation::Uncommitted => ends.stable,
+        };
         Ok(ReadResult {
             batches,
             next: self.position,
             log: LogOffsets {
                 log_start,
-                high_watermark: log_end.max(self.position),
+                last_stable: last_stable.max(log_start),
+                high_watermark,
             },
             is_copy,
         })
@@ -182,15 +197,14 @@ impl LocalReader {
                 break reserved;
             }
         };
-        let read = self
-            .partition
-            .read(self.position, self.cursor, bytes_max, log_start);
+        let from = (self.position, self.cursor);
+        let read = self.isolation.read(&self.partition, from, bytes_max, log_start);
         Ok((read.await.map_err(errors::from_read)?, lease))
     }
 
     /// Starts to read up to the current end of the log, if the node has memory to spare.
     fn read_ahead(&mut self, bytes_max: usize, log_start: Offset) {
-        let end = self.partition.high_watermark();
+        let end = self.isolation.end(&self.partition);
         if end <= self.position {
             return;
         }
@@ -205,6 +219,7 @@ impl LocalReader {
         };
         let ahead = Ahead::start(AheadPlan {
             partition: self.partition.clone(),
+            isolation: self.isolation,
             position: self.position,
             cursor: self.cursor,
             end,
@@ -223,6 +238,7 @@ impl PartitionReader for LocalReader {
 
     fn changed(&self) -> BoxFuture<'static, ()> {
         let (partition, position) = (self.partition.clone(), self.position);
+        let isolation = self.isolation;
         let Seen {
             mut metadata,
             leadership,
@@ -231,7 +247,7 @@ impl PartitionReader for LocalReader {
         Box::pin(async move {
             tokio::select! {
                 biased;
-                () = partition.wait_readable(position) => {}
+                () = isolation.wait_readable(&partition, position) => {}
                 () = partition.wait_trimmed_beyond(trimmed_to) => {}
                 _ = partition.wait_leadership(move |now| *now != leadership) => {}
                 _ = metadata.changed() => {}
@@ -259,7 +275,7 @@ fn split_off(
         batches: read.batches.split_off(count),
         cursor: read.cursor.take(),
         next_offset: read.next_offset,
-        is_compacted: read.is_compacted,
+        has_gaps: read.has_gaps,
     };
     read.next_offset = match read.batches.last() {
         Some(last) => RecordBatch::parse_trusted(last.clone())?.end_offset(),

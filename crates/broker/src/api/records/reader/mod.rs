@@ -18,7 +18,7 @@ use flotilla_batch::RecordBatch;
 use flotilla_compute::Share;
 use flotilla_net::memory::{Lease, budget};
 use flotilla_protocol::{ApiError, Pieces, v1};
-use flotilla_raft::{Batches, Cursor, Partition};
+use flotilla_raft::{Batches, Cursor, Ends, Isolation, Partition};
 use flotilla_types::{ErrorCode, Offset};
 use futures::Stream;
 use tokio::time::{Instant, timeout};
@@ -47,7 +47,7 @@ const RESPONSE_BYTES_MAX: usize = GRPC_RECEIVED_BYTES_DEFAULT - 1_024;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
     pub(crate) start: Offset,
-    /// The high watermark at the start of the call, according to the leader if that matters.
+    /// The end for this reader at the start of the call, according to the leader if that matters.
     pub(crate) log_end: Offset,
     /// Start at the log start offset, even if it changes before the first record is read.
     pub(crate) from_log_start: bool,
@@ -88,6 +88,8 @@ pub(crate) struct Reader {
     /// Time spent waiting for this replica since the last response.
     waited: Duration,
     accepts_gaps: bool,
+    accepts_transactional: bool,
+    isolation: Isolation,
     share: Share,
     /// The rest of a response that was divided for a client that does not accept gaps.
     divided: VecDeque<v1::FetchResponse>,
@@ -124,6 +126,8 @@ impl Reader {
             waited: Duration::ZERO,
             share: origin.share(),
             accepts_gaps: options.accepts_gaps,
+            accepts_transactional: options.accepts_transactional,
+            isolation: options.isolation,
             divided: VecDeque::new(),
         }
     }
@@ -150,7 +154,7 @@ impl Reader {
         }
         self.memory.release();
         require_readable(&self.node, &self.located, &self.partition)?;
-        if self.partition.high_watermark() <= self.position && !self.is_complete() {
+        if self.here_end() <= self.position && !self.is_complete() {
             self.wait_for_records().await?;
         }
         // Determined once per response, so that the reported log start offset matches the records that can be
@@ -161,26 +165,43 @@ impl Reader {
             self.position = self.position.max(log_start);
         }
         let start_offset = self.position.get();
-        let (batches, is_compacted) = self.read(log_start).await?;
+        let (batches, has_gaps) = self.read(log_start).await?;
         self.has_responded = true;
+        // Clients that read to the end rely on this value, so it must not depend on the progress of this replica.
+        let ends = Ends::of(&self.partition);
+        let mut end = ends.at(self.isolation).max(self.log_end);
+        let mut open = None;
+        if ends.stable < ends.high_watermark {
+            end = end.max(log_start);
+            let stable = match self.isolation {
+                Isolation::Committed => end,
+                Isolation::Uncommitted => ends.stable.max(log_start),
+            };
+            open = Some((stable.get(), ends.high_watermark.max(end).get()));
+        }
+        let (last_stable_offset, uncommitted_end) = open.unzip();
         let response = v1::FetchResponse {
             start_offset,
             partition: self.located.index.get(),
             log_start: log_start.get(),
-            // Clients that read to the end rely on this value, so it must not depend on the progress of this
-            // replica.
-            high_watermark: self.partition.high_watermark().max(self.log_end).get(),
+            high_watermark: end.get(),
             next_offset: self.position.get(),
             records: Vec::new(),
             last_recovery: self.last_recovery,
+            last_stable_offset,
+            uncommitted_end,
             batches,
-            ..v1::FetchResponse::default()
         };
-        if self.accepts_gaps || !is_compacted {
+        if self.accepts_gaps || !has_gaps {
             return Ok(Some(response));
         }
         self.divided = gaps::divide(response, &self.share).await?;
         Ok(self.divided.pop_front())
+    }
+
+    /// The offset after the last record that this replica has for the reader.
+    fn here_end(&self) -> Offset {
+        self.isolation.end(&self.partition)
     }
 
     fn is_complete(&self) -> bool {
@@ -216,8 +237,8 @@ impl Reader {
             End::AfterWait(_) if lags => self.wait_for_replica().await,
             End::AfterWait(end) => {
                 self.wait_readable(self.wait).await?;
-                let high_watermark = self.partition.high_watermark();
-                let end = end.map_or(high_watermark, |end| end.min(high_watermark));
+                let here_end = self.here_end();
+                let end = end.map_or(here_end, |end| end.min(here_end));
                 self.end = End::At(end.max(self.position));
                 Ok(())
             }
@@ -238,7 +259,7 @@ impl Reader {
         let mut state = self.node.watch_state();
         let deleted = state.wait_for(|state| state.topic(self.located.topic).is_none());
         tokio::select! {
-            readable = timeout(wait, self.partition.wait_readable(self.position)) => {
+            readable = timeout(wait, self.isolation.wait_readable(&self.partition, self.position)) => {
                 return Ok(readable.is_ok());
             }
             () = self.node.stop.cancelled() => {}
@@ -252,7 +273,7 @@ impl Reader {
 
     /// The next batches, and whether there may be gaps in them.
     async fn read(&mut self, log_start: Offset) -> Result<(Pieces, bool), ApiError> {
-        if self.partition.high_watermark() <= self.position || self.is_complete() {
+        if self.here_end() <= self.position || self.is_complete() {
             return Ok((Pieces::new(), false));
         }
         let began = Instant::now();
@@ -260,7 +281,7 @@ impl Reader {
             return Ok((Pieces::new(), false));
         };
         // Without gaps, the number of records follows from the offsets.
-        let limit = if read.is_compacted {
+        let limit = if read.has_gaps {
             self.end_offset()
         } else {
             self.limit()
@@ -268,7 +289,7 @@ impl Reader {
         if let Some(limit) = limit {
             cut(&mut read, limit)?;
         }
-        if let Some(left) = self.records_left.filter(|_| read.is_compacted) {
+        if let Some(left) = self.records_left.filter(|_| read.has_gaps) {
             cut_records(&mut read, self.position, left)?;
         }
         cut_bytes(&mut read, RESPONSE_BYTES_MAX)?;
@@ -288,12 +309,15 @@ impl Reader {
         self.cursor = read.cursor;
         self.from_log_start = false;
         self.waited = Duration::ZERO;
+        if !self.accepts_transactional {
+            gaps::clear_transactional(&mut read.batches)?;
+        }
         let batches: Pieces = read.batches.into_iter().collect();
         // Many clients take only the first response.
         if self.has_responded && self.ahead.is_none() && batches.len() >= self.bytes_max / 2 {
             self.read_ahead(log_start);
         }
-        Ok((batches, read.is_compacted))
+        Ok((batches, read.has_gaps))
     }
 
     /// The batches at the position, with their memory. `None` if the client should first get an empty response.
@@ -312,21 +336,21 @@ impl Reader {
         let Some((lease, bytes_max)) = reserved.ok_or_else(shutting_down)? else {
             return Ok(None);
         };
-        let read = self
-            .partition
-            .read(self.position, self.cursor, bytes_max, log_start);
+        let from = (self.position, self.cursor);
+        let read = self.isolation.read(&self.partition, from, bytes_max, log_start);
         Ok(Some((read.await.map_err(errors::from_read)?, lease)))
     }
 
     /// Starts to read the next data in advance, up to the current end of the log.
     fn read_ahead(&mut self, log_start: Offset) {
-        let high_watermark = self.partition.high_watermark();
-        let end = self.limit().unwrap_or(high_watermark).min(high_watermark);
+        let here_end = self.here_end();
+        let end = self.limit().unwrap_or(here_end).min(here_end);
         if end <= self.position || budget().responses.is_short() {
             return;
         }
         self.ahead = Some(Ahead::start(AheadPlan {
             partition: self.partition.clone(),
+            isolation: self.isolation,
             position: self.position,
             cursor: self.cursor,
             end,
@@ -368,9 +392,9 @@ fn end_of(options: &FetchOptions, span: Span) -> End {
     End::At(end.min(span.log_end))
 }
 
-/// Number of records from `position` on. Compacted logs have fewer records than offsets.
+/// Number of records from `position` on. With gaps, there are fewer records than offsets.
 fn record_count(read: &Batches, position: Offset) -> Result<u64, ApiError> {
-    if !read.is_compacted {
+    if !read.has_gaps {
         return Ok(read.next_offset.distance_from(position));
     }
     let batches = read.batches.iter();

@@ -19,6 +19,8 @@ fn options(follow: bool, wait_ms: u64, end_offset: Option<u64>) -> FetchOptions 
         no_forward: false,
         plain_records: false,
         accepts_gaps: true,
+        accepts_transactional: true,
+        isolation: Isolation::Committed,
         last_recovery: None,
     }
 }
@@ -51,7 +53,7 @@ fn batches(record_counts: &[usize]) -> Batches {
     Batches {
         batches,
         next_offset,
-        is_compacted: false,
+        has_gaps: false,
         cursor: None,
     }
 }
@@ -104,7 +106,7 @@ fn whole_batches_are_kept_up_to_the_limit() {
 fn batches_are_cut_after_enough_records_although_some_were_removed() {
     // Of the records at 10..14, only the last is left.
     let mut read = batches(&[4, 2, 2]);
-    read.is_compacted = true;
+    read.has_gaps = true;
     let first = RecordBatch::parse(read.batches[0].clone()).unwrap();
     let left = first.retain(|record| record.offset == Offset::new(13));
     read.batches[0] = left.unwrap().unwrap().into_bytes();

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use flotilla_client::Client;
 use flotilla_ingress::Rate;
+use flotilla_local::ReadIsolation;
 
 use self::reading::{Limits, Reading};
 use super::topic_key::TopicKey;
@@ -27,6 +28,8 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 const SESSION_SINCE: i16 = 7;
 const RACK_SINCE: i16 = 11;
 const TOPIC_ID_SINCE: i16 = 13;
+/// The isolation level of a request. The other one is 0.
+pub(super) const READ_COMMITTED: i8 = 1;
 
 pub(super) async fn handle(
     call: &Call,
@@ -39,7 +42,6 @@ pub(super) async fn handle(
         let _replica = request.i32()?;
     }
     let mut limits = read_limits(request)?;
-    let _isolation = request.i8()?;
     let selection = read_selection(call, request)?;
     let caller = call.session.caller().await?;
     let allowance = call.session.allowance()?;
@@ -85,6 +87,10 @@ fn read_limits(request: &mut Reader) -> Read<Limits> {
 
 fn read_selection(call: &Call, request: &mut Reader) -> Read<Selection> {
     let (version, topic_id) = (call.version, call.field_since(TOPIC_ID_SINCE));
+    let isolation = match request.i8()? {
+        READ_COMMITTED => ReadIsolation::Committed,
+        _ => ReadIsolation::Uncommitted,
+    };
     let has_sessions = version >= SESSION_SINCE;
     let (session_id, epoch) = match has_sessions {
         true => (request.i32()?, request.i32()?),
@@ -104,6 +110,7 @@ fn read_selection(call: &Call, request: &mut Reader) -> Read<Selection> {
     Ok(Selection {
         session_id,
         epoch,
+        isolation,
         has_topic_ids: version >= TOPIC_ID_SINCE,
         topics: topics.unwrap_or_default(),
         forgotten: forgotten.unwrap_or_default(),
@@ -178,16 +185,15 @@ fn write_partition(response: &mut Writer, partition: &mut FetchPartition, versio
     let log = partition.log();
     let fetched = std::mem::take(&mut partition.fetched);
     let error = fetched.error.unwrap_or(KafkaError::NONE);
-    let end = log.map_or(-1, |log| log.high_watermark.get() as i64);
     response.i32(partition.wanted.index);
     response.i16(error.0);
-    response.i64(end);
-    let last_stable_offset = end;
-    response.i64(last_stable_offset);
+    response.i64(log.map_or(-1, |log| log.high_watermark.get() as i64));
+    response.i64(log.map_or(-1, |log| log.last_stable.get() as i64));
     if version >= 5 {
         response.i64(log.map_or(-1, |log| log.log_start.get() as i64));
     }
-    response.empty_array(); // aborted transactions
+    // The broker has removed aborted batches, so clients need neither a list of them nor control batches.
+    response.empty_array();
     if version >= RACK_SINCE {
         let preferred_replica = match (log, fetched.source) {
             (Some(_), Source::Preferred(node)) => node,

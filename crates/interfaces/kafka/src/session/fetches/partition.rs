@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flotilla_batch::empty_batch;
 use flotilla_client::{ApiError, ClientError, Offset, PartitionIndex, Principal, TopicName};
 use flotilla_local::{
-    LocalBroker, LogOffsets, PartitionReader, ReadLimits, ReadResult, ReadTarget,
+    LocalBroker, LogOffsets, PartitionReader, ReadIsolation, ReadLimits, ReadResult, ReadTarget,
 };
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
@@ -59,6 +59,7 @@ pub(crate) struct FetchPartition {
     /// `None` if the partition is dropped after this fetch.
     pub(super) slot: Option<SemaphorePermit<'static>>,
     pub(super) named_at: Instant,
+    isolation: ReadIsolation,
     open: Option<Open>,
 }
 
@@ -84,6 +85,7 @@ impl FetchPartition {
             sent: None,
             slot: None,
             named_at: now,
+            isolation: ReadIsolation::default(),
             open: None,
         }
     }
@@ -95,11 +97,12 @@ impl FetchPartition {
         (self.wanted, self.named_at) = (wanted, now);
     }
 
-    /// Closes the reader unless the client continues at its position.
-    pub(super) fn begin_fetch(&mut self) {
+    /// Closes the reader unless the client continues at its position, with the same isolation level.
+    pub(super) fn begin_fetch(&mut self, isolation: ReadIsolation) {
+        let is_other = std::mem::replace(&mut self.isolation, isolation) != isolation;
         let start = u64::try_from(self.wanted.start).ok();
         self.open
-            .take_if(|open| open.has_failed || Some(open.position.get()) != start);
+            .take_if(|open| is_other || open.has_failed || Some(open.position.get()) != start);
     }
 
     pub(super) fn close(&mut self) {
@@ -123,7 +126,7 @@ impl FetchPartition {
     /// Whether the last read has left records.
     pub(crate) fn has_more(&self) -> bool {
         let open = self.open.as_ref();
-        open.is_some_and(|open| open.position < open.log.high_watermark)
+        open.is_some_and(|open| open.position < open.log.end(self.isolation))
     }
 
     /// Whether a read could return anything new.
@@ -206,6 +209,7 @@ impl FetchPartition {
             },
             partition: self.index(),
             start: Offset::new(start.map_err(|_| KafkaError::OFFSET_OUT_OF_RANGE)?),
+            isolation: self.isolation,
         })
     }
 }
@@ -213,7 +217,8 @@ impl FetchPartition {
 impl Fetched {
     /// Adds the result of a read from `start` to `next`.
     fn add(&mut self, start: Offset, next: Offset, mut batches: Vec<Bytes>) {
-        // Clients advance only by batches, so they get an empty one for offsets at the end that compaction has removed.
+        // Clients advance only by batches, so they get an empty one for offsets at the end that are aborted, or that
+        // compaction has removed.
         if batches.is_empty() && next > start {
             batches.push(empty_batch(start, next.distance_from(start)));
         }

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use flotilla_client::{Principal, TopicName};
+use flotilla_local::ReadIsolation;
 use flotilla_net::memory::budget;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
@@ -37,6 +38,7 @@ type Key = (Arc<TopicKey>, i32);
 pub(crate) struct Selection {
     pub(crate) session_id: i32,
     pub(crate) epoch: i32,
+    pub(crate) isolation: ReadIsolation,
     pub(crate) has_topic_ids: bool,
     pub(crate) topics: Vec<(TopicKey, Vec<Wanted>)>,
     pub(crate) forgotten: Vec<(TopicKey, Vec<i32>)>,
@@ -84,7 +86,7 @@ impl FetchSet {
             self.close_readers();
             (self.caller, self.rack) = (Some(caller.clone()), selection.rack.take());
         }
-        let now = Instant::now();
+        let (now, isolation) = (Instant::now(), selection.isolation);
         if !is_incremental {
             self.replace(selection, now);
         } else if !self.amend(selection, now) {
@@ -93,9 +95,9 @@ impl FetchSet {
             self.end();
             return Err(KafkaError::FETCH_SESSION_ID_NOT_FOUND);
         }
-        self.partitions
-            .iter_mut()
-            .for_each(FetchPartition::begin_fetch);
+        for partition in &mut self.partitions {
+            partition.begin_fetch(isolation);
+        }
         Ok(is_incremental)
     }
 
