@@ -65,7 +65,10 @@ impl Broker {
         tasks.spawn(clocks::run(node.clone()));
         tasks.spawn(retention::run(node.clone(), api.jobs.clone()));
         tasks.spawn(compaction::run(node.clone()));
-        tasks.spawn(open_transactions::run(node.clone(), api.transactions.clone()));
+        tasks.spawn(open_transactions::run(
+            node.clone(),
+            api.transactions.clone(),
+        ));
         tasks.spawn(leader_balance::run(node.clone()));
         tasks.spawn(crate::controllers::lagging::run(node.clone()));
         tasks.spawn(moves::run(node.clone()));

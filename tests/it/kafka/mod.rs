@@ -8,4 +8,5 @@ pub(crate) mod protocol;
 mod requests;
 pub(crate) mod security;
 mod transactional_producer;
+mod transactional_reads;
 mod transactions;

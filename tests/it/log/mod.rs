@@ -4,6 +4,7 @@ mod all_nodes_killed_at_once;
 mod any_node_serves;
 pub(crate) mod bad_batches;
 mod compaction;
+mod conditional_appends;
 pub(crate) mod damaged_replica;
 mod disk_full;
 mod expired_records;

@@ -11,9 +11,10 @@ use flotilla_types::Principal;
 use futures::future::BoxFuture;
 
 pub use append::{
-    Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, Appending, PendingAppend,
+    Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, Appending,
+    PendingAppend,
 };
-pub use read::{LogOffsets, ReadIsolation, PartitionReader, ReadLimits, ReadResult, ReadTarget};
+pub use read::{LogOffsets, PartitionReader, ReadIsolation, ReadLimits, ReadResult, ReadTarget};
 
 /// The broker of this process.
 pub trait LocalBroker: Send + Sync + 'static {

@@ -148,7 +148,7 @@ error_codes! {
     UnknownSubscription = "UNKNOWN_SUBSCRIPTION", retry: false, definite: true;
     /// There is no topic of this name.
     UnknownTopic = "UNKNOWN_TOPIC", retry: false, definite: true;
-    /// The object has changed since the caller read it.
+    /// The object has changed since the caller read it, or the partition does not end at the expected offset.
     VersionConflict = "VERSION_CONFLICT", retry: false, definite: true;
 }
 

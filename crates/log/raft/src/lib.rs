@@ -52,8 +52,8 @@ pub use group::{Lag, Leadership, ProposeError, ReplicaProgress};
 pub use node::{GroupKind, GroupSpec, OpenGroupError, Opened, RaftNode};
 pub use node::{LedGroup, ReplicaState};
 pub use partition::{
-    AppendChain, AppendError, AppendTerms, Appended, CompactionError, CompactionPlan, Ends, Fenced, Isolation, Partition,
-    Submitted, Ticket,
+    AppendChain, AppendError, AppendTerms, Appended, CompactionError, CompactionPlan, Ends, Fenced,
+    Isolation, Partition, Submitted, Ticket,
 };
 pub use peer::{
     ConnectError, Connector, Destination, PeerServer, PeerStream, TcpConnector, WallClock,

@@ -78,7 +78,10 @@ pub(crate) fn encode_aborted(aborted: &AbortedTransaction) -> (Vec<u8>, Bytes) {
     value.put_u64(aborted.producer.get());
     value.put_u64(aborted.first_offset.get());
     value.put_u64(aborted.decided_to.get());
-    (aborted_key(aborted.end_offset, aborted.marker), value.into())
+    (
+        aborted_key(aborted.end_offset, aborted.marker),
+        value.into(),
+    )
 }
 
 pub(crate) fn decode_aborted(key: &[u8], value: &[u8]) -> Option<AbortedTransaction> {

@@ -260,7 +260,9 @@ pub(super) async fn offset_in(
             let ends = Ends::of(partition);
             match ends.at(wanted.isolation) {
                 // The first records of an open transaction may have expired.
-                end if end < ends.high_watermark => end.max(node.log_start(partition, topic).await?),
+                end if end < ends.high_watermark => {
+                    end.max(node.log_start(partition, topic).await?)
+                }
                 end => end,
             }
         }

@@ -147,7 +147,9 @@ impl Submission {
             Self::Positioned(batch, position) => (batch, Some(position)),
             Self::Identified(records, batch) => return records.submit(batch, partition, now).await,
         };
-        let ticket = terms.submit(&batch, position.as_ref(), &partition, now).await?;
+        let ticket = terms
+            .submit(&batch, position.as_ref(), &partition, now)
+            .await?;
         Ok(Taken {
             ticket: Some(ticket),
             slots: Vec::new(),

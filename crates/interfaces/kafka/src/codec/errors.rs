@@ -43,6 +43,7 @@ impl KafkaError {
     pub(crate) const OUT_OF_ORDER_SEQUENCE_NUMBER: Self = Self(45);
     pub(crate) const INVALID_PRODUCER_EPOCH: Self = Self(47);
     pub(crate) const INVALID_TXN_STATE: Self = Self(48);
+    pub(crate) const INVALID_PRODUCER_ID_MAPPING: Self = Self(49);
     pub(crate) const CONCURRENT_TRANSACTIONS: Self = Self(51);
     pub(crate) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: Self = Self(53);
     pub(crate) const OPERATION_NOT_ATTEMPTED: Self = Self(55);

@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_batch::BatchFormat;
-use flotilla_client::group_names::escape;
 use flotilla_client::{
     ApiError, ClientError, ErrorCode, ErrorReason, Offset, PartitionIndex, Timestamp, TopicName,
 };
 use flotilla_ingress::told_errors;
-use flotilla_local::{Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, PendingAppend};
+use flotilla_local::{
+    Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, PendingAppend,
+};
 use tokio::time::Instant;
 
 use super::response_error::ResponseError;
 use super::topic_key::{Partitions, TopicKey};
+use super::transactions::to_stored;
 use super::{Call, FatalRequestError, Outcome};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
@@ -103,7 +105,7 @@ pub(super) async fn send(
     request: &mut Reader,
 ) -> Result<Sent, FatalRequestError> {
     let transaction = request.nullable_string()?.map(|id| AppendTransaction {
-        id: escape(&id).into(),
+        id: to_stored(&id).into(),
         joins: call.version >= JOINS_TRANSACTION_SINCE,
     });
     let acks = request.i16()?;
@@ -179,7 +181,9 @@ async fn append_all(
                 (Some((error, message)), _, _) => Err(ResponseError::new(*error, *message)),
                 (None, Err(error), _) => Err(ResponseError::new(*error, "there is no such topic")),
                 (None, Ok(_), Err(error)) => Err(ResponseError::new(error, BEHIND_FAILED_BATCH)),
-                (None, Ok(name), Ok(order)) => prepare(name, index, batch, timeout, order, transaction),
+                (None, Ok(name), Ok(order)) => {
+                    prepare(name, index, batch, timeout, order, transaction)
+                }
             };
             let outcome = prepared.map(|(append, pending)| {
                 appends.push(append);
@@ -236,7 +240,10 @@ fn prepare(
     }
     if format.is_transactional() && transaction.is_none() {
         let message = "the batch is transactional, but the request has no transactional id";
-        return Err(unsupported(KafkaError::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message));
+        return Err(unsupported(
+            KafkaError::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            message,
+        ));
     }
     let index = u32::try_from(index).map_err(|_| {
         ResponseError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION, "unknown partition")

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use flotilla_batch::RecordBatch;
 use flotilla_state::partition::AbortedTransaction;
-use flotilla_storage::{Completion, GroupLog};
+use flotilla_storage::{Completion, GroupLog, StorageError};
 use flotilla_types::{LogIndex, Offset, ProducerId};
 use parking_lot::RwLock;
 
@@ -102,7 +102,7 @@ impl Aborts {
             return None;
         }
         let shared = Arc::clone(&self.0);
-        Some(Box::new(move |stored| {
+        Some(Box::new(move |stored: Result<(), StorageError>| {
             let mut recent = shared.recent.write();
             while stored.is_ok()
                 && recent.aborts.len() > RECENT_ABORTS
@@ -150,7 +150,8 @@ impl AbortedBatches {
             let rows = rows.map_err(io::Error::other)?;
             let aborts = rows.iter().map(|(key, value)| decode_aborted(key, value));
             let aborts = aborts.collect::<Option<Vec<_>>>();
-            let aborts = aborts.ok_or_else(|| io::Error::other("the row of an abort is damaged"))?;
+            let aborts =
+                aborts.ok_or_else(|| io::Error::other("the row of an abort is damaged"))?;
             let is_decided = self.add_until_decided(aborts.into_iter(), offsets.end);
             match rows.last() {
                 Some((last, _)) if !is_decided && rows.len() == ROWS_AT_A_TIME => {

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use flotilla_state::partition::{AbortedTransaction, Change, Outcome, PartitionCommand, PartitionState};
+use flotilla_state::partition::{
+    AbortedTransaction, Change, Outcome, PartitionCommand, PartitionState,
+};
 use flotilla_types::{LogIndex, Offset, Term, Timestamp};
 
 use super::aborts::Aborts;

@@ -19,13 +19,15 @@ use super::applied::{Inner, Unsaved};
 use super::opening::{
     checkpoint_of_purged, finish_installation, load_rejected, load_rewritten, require_log,
 };
+use super::places::{IndexBound, OldestKept, Place};
 use super::{read_row, stored_membership};
 use crate::blocking::blocking;
 use crate::codec::encode_log_id;
 use crate::log_store::{completion, wait};
 use crate::rows::{
-    APPLIED, INSTALLED, Image, IndexRow, aborted_keys_through, encode_aborted, all_offset_index_keys, all_rejected_keys, checkpoint_key,
-    checkpoint_keys_below, offset_index_key, rejected_key, rewritten_key, rewritten_keys_before,
+    APPLIED, INSTALLED, Image, IndexRow, aborted_keys_through, all_offset_index_keys,
+    all_rejected_keys, checkpoint_key, checkpoint_keys_below, encode_aborted, offset_index_key,
+    rejected_key, rewritten_key, rewritten_keys_before,
 };
 use crate::type_config::{Payload, RaftLogId, Reply, StoredMembership};
 
@@ -45,37 +47,6 @@ pub(crate) struct Published {
     pub(crate) purge_point: Option<LogIndex>,
     /// See [`PartitionCell::lacks_records`].
     pub(super) lacks_records: bool,
-}
-
-/// The first batch of a log that was appended at a certain time or later.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OldestKept {
-    /// The requested time.
-    pub(crate) bound: Timestamp,
-    pub(crate) offset: Offset,
-    /// The batch is at this index or after it.
-    pub(crate) index: LogIndex,
-    /// `None` if there is no such batch yet.
-    pub(crate) appended_at: Option<Timestamp>,
-}
-
-/// Where the records at an offset are that a finished run has left.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
-    pub(crate) run: u64,
-    /// The entry with these records. `None` if none are left.
-    pub(crate) index: Option<LogIndex>,
-    /// The offset after the records of this entry.
-    pub(crate) end: Offset,
-}
-
-/// Where the search for an offset starts: at this index or after it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum IndexBound {
-    /// Known from memory.
-    At(LogIndex),
-    /// The row at or before the offset must be read from storage.
-    Stored,
 }
 
 pub(crate) struct PartitionCell {
@@ -480,7 +451,10 @@ impl PartitionCell {
             inner.rejected = inner.rejected.split_off(&last_purged.next());
             let compacted = inner.state.compacted();
             let compacted_end = compacted.map_or(log_start, |done| done.run.end_offset);
-            let purged = inner.state.checkpoints().find(|one| one.index == last_purged);
+            let purged = inner
+                .state
+                .checkpoints()
+                .find(|one| one.index == last_purged);
             let aborted = purged.map(|one| aborted_keys_through(one.index, one.end_offset));
             (log_start.max(compacted_end), aborted)
         };

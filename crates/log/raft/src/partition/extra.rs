@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use flotilla_batch::RecordBatch;
 use flotilla_state::partition::{
-    FirstSequence, IdentifiedRecord, Stamp, encode_append, encode_identified_append, encode_positioned_append,
-    encode_resumed_append, encode_transactional_append,
+    FirstSequence, IdentifiedRecord, Stamp, encode_append, encode_identified_append,
+    encode_positioned_append, encode_resumed_append, encode_transactional_append,
 };
 use flotilla_state::transaction::TransactionNumber;
 use flotilla_types::SourcePosition;
@@ -28,7 +28,9 @@ impl Extra<'_> {
         match self {
             Self::None => encode_append(batch, stamp),
             Self::Resumed => encode_resumed_append(batch, stamp),
-            Self::Transaction(number, first) => encode_transactional_append(batch, stamp, number, first),
+            Self::Transaction(number, first) => {
+                encode_transactional_append(batch, stamp, number, first)
+            }
             Self::Ids(window_ms, records) => {
                 encode_identified_append(batch, stamp, window_ms, records)
             }

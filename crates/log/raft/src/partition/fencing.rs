@@ -2,9 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_state::partition::{OpenTransaction, Outcome, PartitionCommand, PartitionState, ProducerSummary};
+use flotilla_state::partition::{
+    OpenTransaction, Outcome, PartitionCommand, PartitionState, ProducerSummary,
+};
 use flotilla_state::transaction::Marker;
-use flotilla_types::{FencingToken, JobName, Offset, ProducerEpoch, ProducerId, SourcePosition, Timestamp};
+use flotilla_types::{
+    FencingToken, JobName, Offset, ProducerEpoch, ProducerId, SourcePosition, Timestamp,
+};
 
 use super::{AppendError, Partition};
 
@@ -55,7 +59,8 @@ impl Partition {
 
     /// The transactions that are open on this replica.
     pub fn open_transactions(&self) -> BTreeMap<ProducerId, OpenTransaction> {
-        self.cell.with_state(|state| state.open_transactions().clone())
+        self.cell
+            .with_state(|state| state.open_transactions().clone())
     }
 
     /// The producers that this replica remembers.

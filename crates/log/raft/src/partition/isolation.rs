@@ -119,7 +119,9 @@ impl Isolation {
             offset = offset.max(partition.trimmed_to());
             while offset < self.end(partition) {
                 let from = (offset, cursor);
-                let read = self.read(partition, from, SEARCH_BYTES, Offset::ZERO).await?;
+                let read = self
+                    .read(partition, from, SEARCH_BYTES, Offset::ZERO)
+                    .await?;
                 if let Some(first) = read.batches.first() {
                     let start = parse(first)?.base_offset().max(offset);
                     return partition.first_record(start).await;

@@ -28,8 +28,7 @@ use std::sync::Arc;
 
 use flotilla_batch::RecordBatch;
 use flotilla_state::partition::{
-    IdAdmission, IdentifiedRecord, Outcome, PartitionCommand,
-    PartitionState, Rejection, Stamp,
+    IdAdmission, IdentifiedRecord, Outcome, PartitionCommand, PartitionState, Rejection, Stamp,
 };
 use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, Term, Timestamp};
 use futures::future::BoxFuture;

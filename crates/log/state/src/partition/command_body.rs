@@ -39,8 +39,8 @@ use minicbor::{Decode, Encode};
 use super::rewrite_body::{put_rewrite, read_rewrite, rewrite_bytes};
 use super::transactions::body as transactional;
 use super::{
-    Append, FirstSequence, IdentifiedAppend, IdentifiedRecord, PartitionCommand, PositionedAppend, Rewrite,
-    RewrittenBatch, Stamp,
+    Append, FirstSequence, IdentifiedAppend, IdentifiedRecord, PartitionCommand, PositionedAppend,
+    Rewrite, RewrittenBatch, Stamp,
 };
 use crate::transaction::TransactionNumber;
 use crate::{DecodeError, wire};

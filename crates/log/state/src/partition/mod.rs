@@ -55,7 +55,8 @@ mod test_batches;
 pub use admission::{Admission, FirstBatchRule, IdAdmission, PendingBatches, TransactionAdmission};
 pub use checkpoint::Checkpoint;
 pub use command::{
-    Append, IdentifiedAppend, PartitionCommand, PositionedAppend, Rewrite, RewrittenBatch, Stamp, TransactionalAppend,
+    Append, IdentifiedAppend, PartitionCommand, PositionedAppend, Rewrite, RewrittenBatch, Stamp,
+    TransactionalAppend,
 };
 pub use command_body::{
     append_time, batch_bytes, encode_append, encode_identified_append, encode_positioned_append,

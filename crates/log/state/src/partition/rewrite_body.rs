@@ -64,4 +64,3 @@ pub(super) fn read_rewrite(mut body: Bytes) -> Result<Rewrite, DecodeError> {
     }
     Ok(rewrite)
 }
-

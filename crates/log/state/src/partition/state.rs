@@ -15,8 +15,8 @@ use super::producers::{
 };
 use super::transactions::{MarkerPlace, Transactions};
 use super::{
-    OpenTransaction, ProducerSummary, Applied, Change, Checkpoint, IdentifiedAppend, IdentifiedRecord, Outcome, PartitionCommand,
-    Rejection,
+    Applied, Change, Checkpoint, IdentifiedAppend, IdentifiedRecord, OpenTransaction, Outcome,
+    PartitionCommand, ProducerSummary, Rejection,
 };
 use crate::limits::{
     CHECKPOINT_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_ENTRIES,

@@ -7,8 +7,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::v1::IsolationLevel;
 use flotilla_protocol::ApiError;
+use flotilla_protocol::v1::IsolationLevel;
 use flotilla_types::ErrorCode;
 use tokio::time::{self, Instant};
 use tonic::{Request, Response, Status};

@@ -181,7 +181,10 @@ impl Dispatch {
         let topic = Resource::Topic(parsed.name.as_str());
         self.node()
             .allow(&self.origin, AccessAction::Publish, topic)?;
-        parsed.intent.admit(&self.service.node, &self.origin).await?;
+        parsed
+            .intent
+            .admit(&self.service.node, &self.origin)
+            .await?;
         if let Some(index) = parsed.partition {
             return Ok(index);
         }

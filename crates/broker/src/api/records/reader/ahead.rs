@@ -84,7 +84,12 @@ impl AheadPlan {
                 pool.reserve_spare(worst_case(bytes_max), self.connection.as_ref())
             && let Ok(read) = self
                 .isolation
-                .read(&self.partition, (self.position, self.cursor), bytes_max, self.log_start)
+                .read(
+                    &self.partition,
+                    (self.position, self.cursor),
+                    bytes_max,
+                    self.log_start,
+                )
                 .await
         {
             lease.settle(bytes_of(&read));

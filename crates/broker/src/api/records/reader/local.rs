@@ -198,7 +198,9 @@ impl LocalReader {
             }
         };
         let from = (self.position, self.cursor);
-        let read = self.isolation.read(&self.partition, from, bytes_max, log_start);
+        let read = self
+            .isolation
+            .read(&self.partition, from, bytes_max, log_start);
         Ok((read.await.map_err(errors::from_read)?, lease))
     }
 

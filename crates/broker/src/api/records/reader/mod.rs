@@ -337,7 +337,9 @@ impl Reader {
             return Ok(None);
         };
         let from = (self.position, self.cursor);
-        let read = self.isolation.read(&self.partition, from, bytes_max, log_start);
+        let read = self
+            .isolation
+            .read(&self.partition, from, bytes_max, log_start);
         Ok(Some((read.await.map_err(errors::from_read)?, lease)))
     }
 

@@ -57,7 +57,12 @@ impl Model {
                 self.records.push((Some(at), None));
             }
             Step::End(at, verdict) => {
-                let applied = end(&mut self.replica, self.producers[at].0, (at as u64, 0), verdict);
+                let applied = end(
+                    &mut self.replica,
+                    self.producers[at].0,
+                    (at as u64, 0),
+                    verdict,
+                );
                 for change in applied.changes {
                     let Change::Aborted(aborted) = change else {
                         panic!("a marker has caused {change:?}");
@@ -81,12 +86,16 @@ impl Model {
             }
             Step::Late(..) => {}
             Step::Plain => {
-                let _ = self.replica.append(&small_batch(1, millis(0), None), millis(0));
+                let _ = self
+                    .replica
+                    .append(&small_batch(1, millis(0), None), millis(0));
                 self.records.push((None, Some(Verdict::Commit)));
             }
             Step::Trim(offset) => {
                 let log_start = Offset::new(offset.min(next));
-                let _ = self.replica.apply(&PartitionCommand::TrimTo { log_start }, millis(0));
+                let _ = self
+                    .replica
+                    .apply(&PartitionCommand::TrimTo { log_start }, millis(0));
             }
             Step::Restart => {
                 let restored = PartitionState::decode(&self.replica.state.encode()).unwrap();

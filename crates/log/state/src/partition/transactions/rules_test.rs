@@ -122,7 +122,10 @@ fn leader_asks_the_coordinator_only_for_the_first_batch() {
 fn number_of_open_transactions_is_limited() {
     let mut replica = Replica::new();
     for id in 1..=PARTITION_TRANSACTIONS_MAX as u64 {
-        assert_eq!(write(&mut replica, id, producer(id, 0, 0)), appended(id - 1, id));
+        assert_eq!(
+            write(&mut replica, id, producer(id, 0, 0)),
+            appended(id - 1, id)
+        );
     }
     let full = Outcome::Rejected(Rejection::TransactionsFull);
     assert_eq!(write(&mut replica, 5_000, producer(5_000, 0, 0)), full);
@@ -160,7 +163,10 @@ fn retention_by_size_and_compaction_stop_at_an_open_transaction() {
     assert!(!replica.state.needs_compaction(millis(1), &config));
     let clean_to = Offset::new(1);
     let begun = replica.apply(&PartitionCommand::BeginCompaction { clean_to }, millis(0));
-    assert_eq!(begun.outcome, Outcome::Rejected(Rejection::NothingToCompact));
+    assert_eq!(
+        begun.outcome,
+        Outcome::Rejected(Rejection::NothingToCompact)
+    );
 
     let _ = end(&mut replica, 5, (1, 0), Verdict::Commit);
     assert_eq!(replica.state.surplus_end(&small), Some(Offset::new(2)));
