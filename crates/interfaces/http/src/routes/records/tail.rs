@@ -277,7 +277,6 @@ async fn begin(
         Some(id) => Positions::parse(&String::from_utf8_lossy(id.as_bytes()))
             .ok_or_else(|| Problem::invalid("Last-Event-ID is not the id of a tail event"))?,
     };
-    let admin = client.admin();
     let partitions: Vec<_> = query
         .partition
         .map(PartitionIndex::new)
@@ -285,9 +284,10 @@ async fn begin(
         .collect();
     let mut positions = Positions::default();
     // All partitions are included, because the first event contains the positions of all.
-    let end_of_log = match from {
-        OffsetSpec::Offset(_) => OffsetSpec::Latest,
-        end => end,
+    let (admin, end_of_log) = match from {
+        // A tail may start behind an open transaction.
+        OffsetSpec::Offset(_) => (client.with_uncommitted_reads().admin(), OffsetSpec::Latest),
+        end => (client.admin(), end),
     };
     for listed in reachable::list_offsets(&admin, topic, &partitions, end_of_log).await? {
         let offset = match (seen.0.get(&listed.partition), from) {
