@@ -1,8 +1,10 @@
 //! The port for Kafka's clients.
 
+mod administration;
 mod bad_input;
 mod fetch;
 mod groups;
+mod limits;
 mod produce;
 pub(crate) mod protocol;
 mod requests;

@@ -15,7 +15,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use tempfile::TempDir;
 
 use crate::kafka::fetch::fetch_request;
-use crate::kafka::protocol::{Connection, batch, produce, text};
+use crate::kafka::protocol::{Connection, batch, framed, produce, text};
 use crate::security::access::Guarded;
 use crate::support::topics::name;
 
@@ -93,6 +93,22 @@ async fn write(connection: &mut Connection) -> i16 {
     connection.ask(9, &request).await.responses[0].partition_responses[0].error_code
 }
 
+async fn bare_token_follows_version_0(cluster: &Cluster, key: &str) {
+    phase("after version 0 of the handshake, the token has no header");
+    for (password, is_valid) in [(key, true), ("wrong", false)] {
+        let mut connection = Connection::open(&cluster.nodes()[0].kafka_address()).await;
+        let request = wire::SaslHandshakeRequest::default().with_mechanism(text("PLAIN"));
+        assert_eq!(connection.ask(0, &request).await.error_code, 0);
+        connection
+            .send(&framed(format!("\0anyone\0{password}").as_bytes()))
+            .await;
+        assert_eq!(connection.frame().await.is_some(), is_valid);
+        if is_valid {
+            assert_eq!(write(&mut connection).await, 0);
+        }
+    }
+}
+
 async fn allow(operator: &Client, principal: &str) {
     let admin = operator.admin();
     admin
@@ -146,6 +162,8 @@ async fn an_api_key_works_with_plain_and_scram_until_it_is_deleted() {
         let refused = scram(cluster, bits, "nobody", &key).await.err().unwrap();
         assert!(refused.contains("the name of an API key"), "{refused}");
     }
+
+    bare_token_follows_version_0(cluster, &key).await;
 
     phase("the first step of SCRAM proves nothing");
     let mut connection = begin(cluster, "SCRAM-SHA-256").await;

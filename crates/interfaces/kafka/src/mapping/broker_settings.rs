@@ -72,6 +72,7 @@ pub(crate) fn describe(config: &KafkaConfig, node: &NodeFacts<'_>) -> Vec<Settin
             Int,
             KAFKA_REQUEST_BYTES_MAX.to_string(),
         ),
+        ("transaction.max.timeout.ms", Int, "900000".to_owned()),
         (
             "transaction.state.log.replication.factor",
             Short,
