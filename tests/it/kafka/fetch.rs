@@ -12,6 +12,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, Forgot
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use tokio::time::timeout;
 
 use crate::kafka::protocol::{
     Connection, batch, connect_to_leader, encode, framed, produce, start, topic_name,
@@ -20,6 +21,8 @@ use crate::log::damaged_replica::{flip_a_bit, segment_files, small_segments};
 use crate::support::topics::{create, name};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// Less than the time for which a fetch may wait.
+const PROMPT: Duration = Duration::from_secs(20);
 /// The last version with the names of topics.
 const VERSION: i16 = 12;
 const OFFSET_OUT_OF_RANGE: i16 = 1;
@@ -152,7 +155,9 @@ async fn a_fetch_session_reports_only_changes() {
         (VERSION, (id, -1), 0),
         (VERSION, (id, 6), FETCH_SESSION_ID_NOT_FOUND),
     ] {
-        let response = reader.ask(version, &fetch_request(session, &[])).await;
+        let request = fetch_request(session, &[]).with_min_bytes(1);
+        let response = timeout(PROMPT, reader.ask(version, &request)).await;
+        let response = response.expect("the response does not wait for records");
         assert_eq!((response.error_code, response.session_id), (error, 0));
     }
 

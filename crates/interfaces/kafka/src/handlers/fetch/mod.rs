@@ -48,6 +48,7 @@ pub(super) async fn handle(
     limits.bytes_max = limits.bytes_max.min(fetch_bytes_max(&allowance).await);
     let mut kept = call.session.fetches.lock().await;
     let set = &mut kept.set;
+    let names_session = selection.session_id > 0;
     let is_incremental = match set.begin(selection, &caller.principal) {
         Ok(is_incremental) => is_incremental,
         Err(error) => {
@@ -57,6 +58,10 @@ pub(super) async fn handle(
             return Ok(());
         }
     };
+    // Java's consumer ends its session with an empty fetch, and its `close` waits for the response.
+    if names_session && set.partitions.is_empty() {
+        limits.wait = Duration::ZERO;
+    }
     let mut reading = Reading::new(call, client, &caller.principal, limits);
     let is_closing = call
         .unless_closing(Box::pin(reading.run(set)))
