@@ -155,7 +155,8 @@ impl LocalReader {
     ) -> Result<Batches, ApiError> {
         let began = Instant::now();
         let (mut read, mut lease) = self.read_with_memory(limits, log_start).await?;
-        let is_large = bytes_of(&read) >= limits.bytes_target / 2;
+        let read_bytes = bytes_of(&read);
+        let is_large = read_bytes >= limits.bytes_target / 2;
         if let Some(rest) = split_off(&mut read, self.position, limits)?
             && let Some((ahead, _)) = &mut self.ahead
         {
@@ -172,9 +173,12 @@ impl LocalReader {
         if read.next_offset > self.position {
             (self.position, self.cursor) = (read.next_offset, read.cursor);
         }
-        // Many readers are used only once.
-        if self.has_read && is_large && self.ahead.is_none() {
-            self.read_ahead(limits.bytes_target, log_start);
+        if self.position >= self.isolation.end(&self.partition) {
+            // A reader can stay at the end for ever. Others need its permits.
+            self.ahead = None;
+        } else if self.has_read && is_large && self.ahead.is_none() {
+            // Not after the first read, because many readers are used only once.
+            self.read_ahead(limits.bytes_target, read_bytes, log_start);
         }
         self.has_read = true;
         Ok(read)
@@ -204,13 +208,17 @@ impl LocalReader {
         Ok((read.await.map_err(errors::from_read)?, lease))
     }
 
-    /// Starts to read up to the current end of the log, if the node has memory to spare.
-    fn read_ahead(&mut self, bytes_max: usize, log_start: Offset) {
+    /// Starts to read up to the current end of the log, if the node has memory to spare. `read_bytes` is the size of the
+    /// last read, which exceeds `bytes_max` if the batches are larger than that.
+    fn read_ahead(&mut self, bytes_max: usize, read_bytes: usize, log_start: Offset) {
         let end = self.isolation.end(&self.partition);
         if end <= self.position {
             return;
         }
-        let (pool, wanted) = (&budget().responses, held_bytes_max(bytes_max));
+        let (pool, wanted) = (
+            &budget().responses,
+            held_bytes_max(bytes_max.max(read_bytes)),
+        );
         let used = KAFKA_READ_AHEAD_BYTES_MAX - READ_AHEAD.available_permits();
         if used + wanted > pool.capacity() / READ_AHEAD_DIVISOR || pool.is_short() {
             return;
