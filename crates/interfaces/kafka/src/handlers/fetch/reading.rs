@@ -74,6 +74,8 @@ impl<'a> Reading<'a> {
             }
             let until = deadline.min(now + RECHECK_INTERVAL);
             let _ = timeout_at(until, set.watches.changed()).await;
+            // Memory may have become short during the wait.
+            self.is_full |= self.bytes > 0 && budget().responses.is_short();
         }
     }
 
