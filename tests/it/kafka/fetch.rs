@@ -226,3 +226,37 @@ async fn a_kept_reader_never_returns_a_wrong_byte() {
         offset += found.len();
     }
 }
+
+/// Goal: a reader that is kept while its log is compacted continues with the records that are left.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_kept_reader_continues_after_a_compaction() {
+    let options = ClusterOptions {
+        node_count: 1,
+        settings: vec![
+            ("listen.kafka", String::new()),
+            ("broker.retention_check_ms", "200".to_owned()),
+        ],
+    };
+    let cluster = Cluster::start_with(options).await;
+    let mut writer = connect_to_leader(&cluster).await.0;
+    let mut reader = connect_to_leader(&cluster).await.0;
+    for value in ["one", "two", "six", "newest"] {
+        write(&mut writer, 0, value).await;
+    }
+    assert_eq!(read(&mut reader, 0, 1).await.unwrap().len(), 1);
+
+    phase("compact the versions of the only key");
+    let config = [("cleanup_policy", "compact"), ("min_cleanable_ratio", "0")];
+    let config = config.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let (admin, topic) = (cluster.client().await.admin(), name("orders"));
+    let altered = admin.alter_topic(&topic, config.into(), Vec::new()).await;
+    altered.unwrap();
+    let left = until("one batch is left", TIMEOUT, async || {
+        let found = read(&mut writer, 0, 1 << 20).await.ok()?;
+        (found.len() == 1).then_some(found)
+    })
+    .await;
+    assert!(left[0].windows(6).any(|part| part == b"newest"));
+    assert_eq!(read(&mut reader, 1, 1 << 20).await, Ok(left));
+    assert_eq!(read(&mut reader, 4, 1 << 20).await, Ok(Vec::new()));
+}

@@ -58,3 +58,69 @@ async fn sweep(shared: Weak<Mutex<Kept>>) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use flotilla_client::Principal;
+    use flotilla_local::ReadIsolation;
+
+    use super::*;
+    use crate::codec::errors::KafkaError;
+    use crate::limits::KAFKA_SESSION_PARTITIONS_MAX;
+    use crate::session::topic_ids::TopicKey;
+
+    /// Handles a request that names these partitions, and returns the session ID of its response.
+    fn fetch(
+        set: &mut FetchSet,
+        session: (i32, i32),
+        indexes: Range<i32>,
+    ) -> Result<i32, KafkaError> {
+        let partitions = indexes.map(|index| Wanted {
+            index,
+            leader_epoch: -1,
+            start: 0,
+            bytes_max: 1,
+        });
+        let selection = Selection {
+            session_id: session.0,
+            epoch: session.1,
+            isolation: ReadIsolation::default(),
+            has_topic_ids: false,
+            topics: vec![(TopicKey::Name("orders".to_owned()), partitions.collect())],
+            forgotten: Vec::new(),
+            rack: None,
+        };
+        set.begin(selection, &Principal::anonymous())?;
+        set.end();
+        Ok(set.session_id())
+    }
+
+    #[test]
+    fn consumer_with_too_many_partitions_continues_without_a_session() {
+        let (mut set, max) = (FetchSet::default(), KAFKA_SESSION_PARTITIONS_MAX as i32);
+        let id = fetch(&mut set, (0, 0), 0..max).unwrap();
+        assert_ne!(id, 0);
+        assert_eq!(fetch(&mut set, (id, 1), 0..1), Ok(id));
+        let outgrown = fetch(&mut set, (id, 2), max..max + 1);
+        assert_eq!(outgrown, Err(KafkaError::FETCH_SESSION_ID_NOT_FOUND));
+        assert_eq!(fetch(&mut set, (0, 0), 0..max + 1), Ok(0));
+        assert!(set.partitions.len() <= KAFKA_SESSION_PARTITIONS_MAX);
+        assert_ne!(fetch(&mut set, (0, 0), max..max + 1).unwrap(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_connection_keeps_only_its_session() {
+        for (epoch, kept_count) in [(-1, 0), (0, 3)] {
+            let fetches = Fetches::default();
+            let id = fetch(&mut fetches.lock().await.set, (0, epoch), 0..3).unwrap();
+            // The clock is paused, so this takes no time.
+            sleep(2 * READER_IDLE_MAX).await;
+            let mut kept = fetches.0.lock().await;
+            assert!(kept.sweeper.is_none());
+            assert_eq!(kept.set.partitions.len(), kept_count);
+            assert_eq!(fetch(&mut kept.set, (id, 1), 0..0).is_ok(), kept_count > 0);
+        }
+    }
+}
