@@ -56,7 +56,9 @@ async fn create_for(
     only_validates: bool,
 ) -> Result<(), ResponseError> {
     let invalid = |message: &str| ResponseError::new(KafkaError::INVALID_PARTITIONS, message);
-    let name = parse_name(name)?;
+    let name = parse_name(name).map_err(|error| {
+        ResponseError::new(KafkaError::UNKNOWN_TOPIC_OR_PARTITION, error.message)
+    })?;
     let count = u32::try_from(count).map_err(|_| invalid("invalid number of partitions"))?;
     let admin = client.admin();
     let current = admin.describe_topic(&name).await?.partitions.len();

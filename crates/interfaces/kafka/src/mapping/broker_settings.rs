@@ -17,68 +17,16 @@ pub(crate) struct NodeFacts<'a> {
     pub(crate) default_replication_factor: u32,
 }
 
-/// Whether a client may set this for a broker. There is no Kerberos, so ignoring its settings misleads nobody.
+/// Whether a client may set this for a broker. There is no Kerberos, and none of Kafka's pools of threads, so ignoring
+/// their settings misleads nobody.
 pub(crate) fn can_be_ignored(name: &str) -> bool {
-    name.starts_with("sasl.kerberos.")
+    name.starts_with("sasl.kerberos.") || name.ends_with(".threads")
 }
 
 /// Sorted by name.
 pub(crate) fn describe(config: &KafkaConfig, node: &NodeFacts<'_>) -> Vec<Setting> {
-    use ValueType::{Boolean, Int, List, Long, Short};
     let factor = node.default_replication_factor;
-    let own = [
-        (
-            "auto.create.topics.enable",
-            Boolean,
-            config.creates_topics.to_string(),
-        ),
-        ("broker.id", Int, node.id.to_string()),
-        (
-            "connections.max.idle.ms",
-            Long,
-            config.idle_limit.as_millis().to_string(),
-        ),
-        ("default.replication.factor", Int, factor.to_string()),
-        ("delete.topic.enable", Boolean, "true".to_owned()),
-        ("fetch.max.bytes", Int, FETCH_BYTES_MAX.to_string()),
-        (
-            "group.max.session.timeout.ms",
-            Int,
-            SESSION_TIMEOUT_MS_MAX.to_string(),
-        ),
-        (
-            "group.min.session.timeout.ms",
-            Int,
-            SESSION_TIMEOUT_MS_MIN.to_string(),
-        ),
-        ("log.cleaner.enable", Boolean, "true".to_owned()),
-        ("log.retention.hours", Int, "168".to_owned()),
-        ("max.connections", Int, config.connections_max.to_string()),
-        ("node.id", Int, node.id.to_string()),
-        ("num.partitions", Int, config.default_partitions.to_string()),
-        (
-            "offset.metadata.max.bytes",
-            Int,
-            OFFSET_METADATA_BYTES_MAX.to_string(),
-        ),
-        (
-            "offsets.topic.replication.factor",
-            Short,
-            factor.to_string(),
-        ),
-        ("process.roles", List, "broker,controller".to_owned()),
-        (
-            "socket.request.max.bytes",
-            Int,
-            KAFKA_REQUEST_BYTES_MAX.to_string(),
-        ),
-        ("transaction.max.timeout.ms", Int, "900000".to_owned()),
-        (
-            "transaction.state.log.replication.factor",
-            Short,
-            factor.to_string(),
-        ),
-    ];
+    let own = own_values(config, node);
     let rack = node
         .zone
         .map(|zone| ("broker.rack", ValueType::String, zone.to_owned()));
@@ -107,4 +55,31 @@ pub(crate) fn describe(config: &KafkaConfig, node: &NodeFacts<'_>) -> Vec<Settin
     let mut settings: Vec<_> = own.chain(of_topics).collect();
     settings.sort_by_key(|setting| setting.name);
     settings
+}
+
+#[rustfmt::skip]
+fn own_values(config: &KafkaConfig, node: &NodeFacts<'_>) -> Vec<(&'static str, ValueType, String)> {
+    use ValueType::{Boolean, Int, List, Long, Short};
+    let factor = node.default_replication_factor;
+    vec![
+        ("auto.create.topics.enable", Boolean, config.creates_topics.to_string()),
+        ("broker.id", Int, node.id.to_string()),
+        ("connections.max.idle.ms", Long, config.idle_limit.as_millis().to_string()),
+        ("default.replication.factor", Int, factor.to_string()),
+        ("delete.topic.enable", Boolean, "true".to_owned()),
+        ("fetch.max.bytes", Int, FETCH_BYTES_MAX.to_string()),
+        ("group.max.session.timeout.ms", Int, SESSION_TIMEOUT_MS_MAX.to_string()),
+        ("group.min.session.timeout.ms", Int, SESSION_TIMEOUT_MS_MIN.to_string()),
+        ("log.cleaner.enable", Boolean, "true".to_owned()),
+        ("log.retention.hours", Int, "168".to_owned()),
+        ("max.connections", Int, config.connections_max.to_string()),
+        ("node.id", Int, node.id.to_string()),
+        ("num.partitions", Int, config.default_partitions.to_string()),
+        ("offset.metadata.max.bytes", Int, OFFSET_METADATA_BYTES_MAX.to_string()),
+        ("offsets.topic.replication.factor", Short, factor.to_string()),
+        ("process.roles", List, "broker,controller".to_owned()),
+        ("socket.request.max.bytes", Int, KAFKA_REQUEST_BYTES_MAX.to_string()),
+        ("transaction.max.timeout.ms", Int, "900000".to_owned()),
+        ("transaction.state.log.replication.factor", Short, factor.to_string()),
+    ]
 }
