@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../../proto";
-const FILES: [&str; 29] = [
+const FILES: [&str; 30] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -25,6 +25,7 @@ const FILES: [&str; 29] = [
     "flotilla/v1/connectors.proto",
     "flotilla/v1/services.proto",
     "flotilla/v1/service_messages.proto",
+    "flotilla/v1/transactions.proto",
     "flotilla/internal/v1/caller.proto",
     "flotilla/internal/v1/history.proto",
     "flotilla/internal/v1/kafka_groups.proto",
@@ -35,7 +36,7 @@ const FILES: [&str; 29] = [
     "flotilla/internal/v1/schedule.proto",
     "flotilla/internal/v1/transactions.proto",
 ];
-const PUBLIC_FILES: usize = 20;
+const PUBLIC_FILES: usize = 21;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);

@@ -47,6 +47,10 @@ pub(crate) const KAFKA_BATCHES_IN_FLIGHT_MAX: usize = 4_096;
 /// Maximum time that a fetch request can wait for records, in milliseconds.
 pub(crate) const FETCH_WAIT_MS_MAX: u32 = 60_000;
 
+/// Timeout of a transaction whose producer sets none, in milliseconds.
+pub(crate) const TRANSACTION_TIMEOUT_MS_DEFAULT: u32 = 60_000;
+/// Timeout of a transaction that is made in one call, in milliseconds. Readers wait this long if its node fails.
+pub(crate) const SINGLE_COMMIT_TIMEOUT_MS: u32 = 15_000;
 /// Maximum timeout of a transaction, in milliseconds.
 pub(crate) const TRANSACTION_TIMEOUT_MS_MAX: u32 = 15 * 60 * 1_000;
 /// Time without use after which a transactional id is forgotten, in milliseconds.

@@ -39,6 +39,7 @@ use flotilla_protocol::v1::service_messages_server::{ServiceMessages, ServiceMes
 use flotilla_protocol::v1::services_server::{Services, ServicesServer};
 use flotilla_protocol::v1::subscriptions_server::{Subscriptions, SubscriptionsServer};
 use flotilla_protocol::v1::topic_admin_server::{TopicAdmin, TopicAdminServer};
+use flotilla_protocol::v1::transactions_server::{Transactions, TransactionsServer};
 use flotilla_protocol::v1::verifications_server::{Verifications, VerificationsServer};
 use tonic::server::NamedService;
 use tonic::service::Routes;
@@ -54,6 +55,7 @@ use crate::api::manifests::ManifestService;
 use crate::api::metadata::{MetadataLinkService, MetadataService};
 use crate::api::owners::OwnerService;
 use crate::api::producers::ProducerService;
+use crate::api::public_transactions::PublicTransactionService;
 use crate::api::quotas::QuotaService;
 use crate::api::records::{
     FetchResponses, FetchRoute, FetchService, ProduceResponses, ProduceService,
@@ -186,6 +188,16 @@ services! {
         fn list_groups(v1::ListGroupsRequest) -> v1::ListGroupsResponse;
         fn describe_group(v1::DescribeGroupRequest) -> v1::DescribeGroupResponse;
         fn delete_group(v1::DeleteGroupRequest) -> v1::DeleteGroupResponse;
+    }
+
+    Transactions in TransactionsServer for Clients, PublicTransactionService = |api| PublicTransactionService::new(api.node.clone(), api.transactions.clone(), api.produce.clone()) => {
+        fn commit(v1::CommitRequest) -> v1::CommitResponse;
+        fn init_producer(v1::InitProducerRequest) -> v1::InitProducerResponse;
+        fn add_offsets(v1::AddOffsetsRequest) -> v1::AddOffsetsResponse;
+        fn end_transaction(v1::EndTransactionRequest) -> v1::EndTransactionResponse;
+        fn list_transactions(v1::ListTransactionsRequest) -> v1::ListTransactionsResponse;
+        fn describe_transaction(v1::DescribeTransactionRequest) -> v1::DescribeTransactionResponse;
+        fn abort_transaction(v1::AbortTransactionRequest) -> v1::AbortTransactionResponse;
     }
 
     Jobs in JobsServer for Clients, JobService = |api| api.jobs.clone() => {
@@ -325,6 +337,7 @@ services! {
     KafkaTransactions in KafkaTransactionsServer for Interfaces, TransactionService = |api| api.transactions.clone() => {
         fn check_support(internal::CheckSupportRequest) -> internal::CheckSupportResponse;
         fn init(internal::InitTransactionsRequest) -> internal::InitTransactionsResponse;
+        fn init_once(internal::InitOnceRequest) -> internal::InitTransactionsResponse;
         fn enlist(internal::EnlistRequest) -> internal::EnlistResponse;
         fn add_offsets(internal::AddOffsetsRequest) -> internal::AddOffsetsResponse;
         fn end(internal::EndTransactionRequest) -> internal::EndTransactionResponse;

@@ -13,6 +13,7 @@ pub(crate) mod manifests;
 pub(crate) mod metadata;
 pub(crate) mod owners;
 pub(crate) mod producers;
+pub(crate) mod public_transactions;
 pub(crate) mod quotas;
 pub(crate) mod records;
 pub(crate) mod recoveries;

@@ -23,6 +23,7 @@ mod scheduled;
 mod services;
 mod subscriptions;
 mod traces;
+mod transactions;
 mod verifications;
 
 pub use access::{AccessAnswerBody, AccessPreviewBody, ChangedRulesBody, KeysBody};
@@ -39,4 +40,5 @@ pub use scheduled::{
 pub use services::{GraphBody, ServiceBody};
 pub use subscriptions::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};
 pub use traces::{MessageTraceBody, SearchedBody};
+pub use transactions::{TransactionBody, TransactionLine};
 pub use verifications::VerificationBody;

@@ -1,10 +1,10 @@
 //! The state of a cluster at one time.
 
-use flotilla_client::admin::{ClusterSurvey, NodeReport, Surveyor};
+use flotilla_client::admin::{ClusterSurvey, NodeReport, Surveyor, TransactionSummary};
 use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 
 use crate::findings::{Finding, Findings, Severity};
-use crate::{access_rules, conditions, nodes, placement, recoveries, topics, work};
+use crate::{access_rules, conditions, nodes, placement, recoveries, topics, transactions, work};
 
 #[derive(Debug)]
 pub struct Examination {
@@ -12,6 +12,7 @@ pub struct Examination {
     pub nodes: Result<Vec<NodeReport>, ClientError>,
     /// Empty if the caller may not list them.
     rules: Result<Vec<String>, ClientError>,
+    transactions: Result<Vec<TransactionSummary>, ClientError>,
     scope: Scope,
 }
 
@@ -31,10 +32,11 @@ impl Examination {
         nodes: impl Future<Output = Result<Vec<NodeReport>, ClientError>>,
         now: Timestamp,
     ) -> Result<Self, ClientError> {
-        let (survey, nodes, rules) = tokio::join!(
+        let (survey, nodes, rules, transactions) = tokio::join!(
             Box::pin(surveyor.survey(now)),
             nodes,
-            admin.list_access_rules()
+            admin.list_access_rules(),
+            Box::pin(admin.list_transactions())
         );
         let rules = match rules {
             Err(error) if error.code() == ErrorCode::PermissionDenied => Ok(Vec::new()),
@@ -44,6 +46,7 @@ impl Examination {
             survey: survey?,
             nodes,
             rules,
+            transactions,
             scope: Scope::Cluster,
         })
     }
@@ -57,6 +60,7 @@ impl Examination {
             survey: Box::pin(surveyor.survey(now)).await?,
             nodes: Ok(Vec::new()),
             rules: Ok(Vec::new()),
+            transactions: Ok(Vec::new()),
             scope: Scope::Visible,
         })
     }
@@ -76,6 +80,8 @@ impl Examination {
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
+        let unfinished = self.transactions.as_deref().unwrap_or_default();
+        transactions::examine(&mut findings, unfinished);
         crate::kept_connectors::examine(&mut findings, survey);
         let recoveries = survey.recoveries.as_deref();
         recoveries::examine(&mut findings, survey, recoveries.unwrap_or_default());
@@ -90,6 +96,7 @@ impl Examination {
             ("conditions of the nodes", survey.conditions.as_ref().err()),
             ("replicas", survey.placement.as_ref().err()),
             ("consumer groups", survey.lags.as_ref().err()),
+            ("transactions", self.transactions.as_ref().err()),
             ("subscriptions", survey.subscriptions.as_ref().err()),
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),

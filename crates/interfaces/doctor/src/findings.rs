@@ -24,7 +24,7 @@ pub struct Finding {
 /// The resource that has the problem.
 #[derive(Clone, Debug)]
 pub struct Subject {
-    /// `node`, `topic`, `group`, `subscription`, `connector` or `service`.
+    /// `node`, `topic`, `group`, `subscription`, `connector`, `service` or `transaction`.
     pub kind: &'static str,
     pub name: String,
 }

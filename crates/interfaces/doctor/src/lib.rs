@@ -15,6 +15,7 @@ mod placement;
 mod recoveries;
 mod replication;
 mod topics;
+mod transactions;
 mod work;
 
 pub use conditions::findings_of_failure;

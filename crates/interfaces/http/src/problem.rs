@@ -7,7 +7,9 @@ use axum::Json;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use flotilla_client::{ApiError, ClientError, ErrorCode, ErrorReason, QUOTA_EXCEEDED, QuotaKind};
+use flotilla_client::{
+    ApiError, ClientError, ErrorCode, ErrorReason, Offset, QUOTA_EXCEEDED, QuotaKind,
+};
 use flotilla_ingress::{AuthenticationError, told_errors};
 use flotilla_types::{ErrorChain, NameError};
 use serde::Serialize;
@@ -81,6 +83,9 @@ pub(crate) struct ProblemBody {
     /// The key of that quota, such as `write_bytes_per_second`.
     #[serde(skip_serializing_if = "Option::is_none")]
     quota: Option<&'static str>,
+    /// The end of the partition, if `If-Match` has another offset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    end_offset: Option<u64>,
 }
 
 impl ProblemCode {
@@ -156,6 +161,7 @@ impl Problem {
                 retryable: code.is_retryable(),
                 reason: None,
                 quota: None,
+                end_offset: None,
             }),
         }
     }
@@ -185,6 +191,7 @@ impl Problem {
                 retryable: code.is_retryable(),
                 reason: None,
                 quota: None,
+                end_offset: None,
             }),
         }
     }
@@ -227,12 +234,20 @@ impl Problem {
 
     fn give_reason(&mut self, reason: ErrorReason) {
         self.body.reason = Some(reason.as_str());
-        if reason == ErrorReason::NoHealthyInstance {
-            self.status = StatusCode::SERVICE_UNAVAILABLE;
-            self.body.status = self.status.as_u16();
-            self.body.title = "no healthy instance".into();
-            self.body.retryable = true;
-        }
+        let (status, title) = match reason {
+            ErrorReason::NoHealthyInstance => {
+                self.body.retryable = true;
+                (StatusCode::SERVICE_UNAVAILABLE, "no healthy instance")
+            }
+            ErrorReason::UnexpectedOffset => (StatusCode::PRECONDITION_FAILED, "unexpected offset"),
+            ErrorReason::UnknownTransactionalId => {
+                (StatusCode::NOT_FOUND, "unknown transactional id")
+            }
+            _ => return,
+        };
+        self.status = status;
+        self.body.status = status.as_u16();
+        self.body.title = title.into();
     }
 
     /// Marks that a part of the request was applied before the error.
@@ -271,6 +286,7 @@ impl From<&ClientError> for Problem {
         let mut problem = Self::of_code(error.code(), ErrorChain(error).to_string());
         problem.body.definite = error.is_definite();
         problem.body.retryable = error.is_retryable();
+        problem.body.end_offset = error.actual_end().map(Offset::get);
         if let Some(reason) = error.reason() {
             problem.give_reason(reason);
         }
@@ -306,6 +322,7 @@ impl IntoResponse for Problem {
         let is_surplus = self.body.quota == Some(QuotaKind::Connections.as_str());
         self.count();
         let message = ProblemMessage(self.body.detail.clone());
+        let tag = self.body.end_offset.map(entity_tag);
         let mut response = (status, Json(self.body)).into_response();
         response.extensions_mut().insert(Outcome(code));
         response.extensions_mut().insert(message);
@@ -316,6 +333,9 @@ impl IntoResponse for Problem {
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
         ) {
             headers.insert(header::RETRY_AFTER, self.retry_after_seconds.into());
+        }
+        if let Some(tag) = tag {
+            headers.insert(header::ETAG, tag);
         }
         if let Some(challenge) = challenge {
             let challenge = HeaderValue::from_static(challenge);
@@ -334,6 +354,12 @@ impl IntoResponse for Problem {
         }
         response
     }
+}
+
+/// The `ETag` of a partition that ends at this offset.
+pub(crate) fn entity_tag(end: u64) -> HeaderValue {
+    let tag = HeaderValue::from_str(&format!("\"{end}\""));
+    tag.expect("invariant: a number is valid in a header")
 }
 
 /// The HTTP status of this error code.

@@ -46,6 +46,7 @@ pub use crate::administration::{
     Quota, QuotaChange, QuotaChanges, QuotaOptions, QuotaUpdate, QuotaUsage, QuotaUse,
 };
 pub use crate::administration::{RedriveOutcome, RequestDetails, RequestOutcome, RewindOutcome};
+pub use crate::administration::{TransactionDescription, TransactionState, TransactionSummary};
 #[doc(hidden)]
 pub use crate::dead_letter::{
     DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,

@@ -4,18 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::channels::{self, ChannelFactory};
+use crate::conditional_append;
 use crate::core::Core;
 use crate::fetch;
 use crate::kafka_groups::KafkaGroups;
 use crate::kafka_transactions::KafkaTransactions;
 use crate::node_channel::Caller;
 use crate::scheduled::{self, ScheduleOutcome, When};
+use crate::transactions::{self, Committed, Transaction, Transactions};
 use crate::{
     Admin, BatchQuery, BatchReader, BatchWriter, ClientConfig, ClientError, Consumer,
     ConsumerConfig, Credentials, FetchOptions, FetchedRecords, GroupConfig, GroupConsumer, Jobs,
-    PartitionIndex, Principal, Producer, ProducerConfig, ProducerOwner, Publication, Published,
-    Scheduled, ServiceMessages, ServiceRegistry, SourceWriter, Timestamp, TopicName, producer,
-    publish,
+    Offset, PartitionIndex, Principal, Producer, ProducerConfig, ProducerOwner, ProducerRecord,
+    Publication, Published, Scheduled, ServiceMessages, ServiceRegistry, SourceWriter, Timestamp,
+    TopicName, producer, publish,
 };
 
 /// A connection to a cluster. Cheap to clone. Clones share connections and cached metadata.
@@ -199,6 +201,44 @@ impl Client {
     /// Writes one record, like [`publish`](Self::publish).
     pub async fn publish_one(&self, publication: Publication) -> Result<Published, ClientError> {
         publish::publish_one(&self.core, publication).await
+    }
+
+    /// Appends records to one partition, only if the first gets the offset `expected`. They are stored all or none. If the
+    /// topic has several partitions, each record needs a partition or a key.
+    ///
+    /// If the partition ends elsewhere, the error has the code `VERSION_CONFLICT` and [the end](ClientError::actual_end).
+    /// After an error that is not definite, read the record at `expected` to learn the outcome. All nodes must run a release
+    /// with conditional appends.
+    pub async fn append_at(
+        &self,
+        expected: Offset,
+        records: Vec<ProducerRecord>,
+    ) -> Result<Vec<Published>, ClientError> {
+        conditional_append::append_at(&self.core, expected, records).await
+    }
+
+    /// Writes records to several topics and commits offsets, all or nothing. At most one call with the id of the transaction
+    /// commits, so it can be repeated after any error, also by another process. Ids are remembered for 7 days, and for at
+    /// least 1 hour if the cluster has many of them.
+    ///
+    /// ```no_run
+    /// # use flotilla_client::*;
+    /// # async fn example(client: Client, orders: TopicName, payments: TopicName) -> Result<(), ClientError> {
+    /// let transaction = Transaction::new("order-17")
+    ///     .record(ProducerRecord::new(orders, "paid"))
+    ///     .record(ProducerRecord::new(payments, "12.50"));
+    /// client.commit(transaction).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn commit(&self, transaction: Transaction) -> Result<Committed, ClientError> {
+        transactions::commit(&self.core, transaction).await
+    }
+
+    /// Returns the handle for a series of transactions. The id has the form of a group id. Use the same one after a restart,
+    /// and another one in each process.
+    pub fn transactions(&self, id: impl Into<String>) -> Transactions {
+        Transactions::new(Arc::clone(&self.core), id.into())
     }
 
     /// Publishes a message at a later time, exactly once. It can be canceled until then: see

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flotilla_batch::BatchError;
 use flotilla_config::QuotaKind;
 use flotilla_protocol::{ApiError, ErrorReason, MissingMajority};
-use flotilla_types::ErrorCode;
+use flotilla_types::{ErrorCode, Offset};
 
 /// Why an operation failed.
 ///
@@ -104,6 +104,12 @@ impl ClientError {
     /// The exact cause, if the code is only the nearest one.
     pub fn reason(&self) -> Option<ErrorReason> {
         self.api_error()?.reason()
+    }
+
+    /// The end of the partition, if a conditional append has expected another one.
+    pub fn actual_end(&self) -> Option<Offset> {
+        let range = self.api_error()?.offsets()?;
+        (self.reason() == Some(ErrorReason::UnexpectedOffset)).then_some(range.high_watermark)
     }
 
     /// Set if a quota is the reason for the error.

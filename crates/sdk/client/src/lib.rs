@@ -59,6 +59,7 @@ mod batches;
 mod channels;
 mod client;
 mod cluster_view;
+mod conditional_append;
 mod config;
 mod consumer;
 mod consumer_record;
@@ -86,6 +87,7 @@ mod services;
 mod stale_reads;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod unreachable;
 
 // Also exported here for compatibility with programs that were written for earlier releases.
@@ -108,7 +110,8 @@ pub use consumer_record::ConsumerRecord;
 pub use error::ClientError;
 pub use fetch::{FetchOptions, FetchedRecords};
 pub use groups::{
-    CommittedOffset, GroupConfig, GroupConsumer, HeldPartition, MissedRecords, Subscription,
+    CommittedOffset, GroupConfig, GroupConsumer, GroupOffsets, HeldPartition, MissedRecords,
+    Subscription,
 };
 pub use jobs::{JobConfig, JobDescription, JobOwner, JobOwnership, JobQuestion, Jobs};
 pub use node_channel::NodeChannel;
@@ -129,6 +132,7 @@ pub use services::{
     ServiceTraffic, TrafficKind,
 };
 pub use stale_reads::StaleReads;
+pub use transactions::{Committed, Transaction, Transactions};
 
 pub use flotilla_batch::{Compression, Header};
 pub use flotilla_config::TopicConfig;
@@ -163,4 +167,4 @@ pub use flotilla_types::{
 #[doc(hidden)]
 pub use node_channel::LocalNode;
 #[doc(hidden)]
-pub use producer::{BatchOrder, BatchReceipt, BatchWriter, SentBatch, StoredBatch};
+pub use producer::{BatchReceipt, BatchWriter, SentBatch, StoredBatch};

@@ -168,7 +168,7 @@ impl Publication {
     }
 
     /// Maximum size in a batch.
-    fn packed_bytes(&self) -> usize {
+    pub(crate) fn packed_bytes(&self) -> usize {
         let headers = self.record.headers.len() * HEADER_OVERHEAD_BYTES;
         RECORD_OVERHEAD_BYTES + headers + self.record.bytes()
     }
@@ -207,7 +207,7 @@ async fn send_in_order(
     let mut waiting: VecDeque<_> = parts.into();
     while let Some(mut part) = waiting.pop_front() {
         let records = part.iter().map(|(_, publication)| publication.clone());
-        let response = send(core, &topic, partition, records.collect()).await;
+        let response = send(core, &topic, partition, records.collect(), None).await;
         let may_be_one =
             |error: &ClientError| error.is_definite() && error.code().concerns_a_record();
         if part.len() > 1 && response.as_ref().is_err_and(may_be_one) {
@@ -228,11 +228,12 @@ async fn send_in_order(
     outcomes
 }
 
-async fn send(
+pub(crate) async fn send(
     core: &Core,
     topic: &TopicName,
     partition: PartitionIndex,
     publications: Vec<Publication>,
+    expected: Option<Offset>,
 ) -> Result<v1::ProduceResponse, ClientError> {
     let all_identified = publications.iter().all(|one| one.message_id.is_some());
     let repeat = if all_identified {
@@ -252,6 +253,7 @@ async fn send(
             topic: topic.to_string(),
             partition: Some(partition.get()),
             timeout_ms: timeout_ms as u32,
+            expected_offset: expected.map(Offset::get),
             payload: Some(Payload::Records(records.clone())),
             ..v1::ProduceRequest::default()
         };

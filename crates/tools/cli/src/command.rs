@@ -26,6 +26,7 @@ use crate::services::{self, ServiceCommand};
 use crate::subscriptions::{self, SubscriptionCommand};
 use crate::topics::{self, TopicCommand};
 use crate::trace::{self, TraceArgs};
+use crate::transactions::{self, TransactionCommand};
 use crate::{Exit, GlobalOptions, Io, backup};
 
 /// A client command.
@@ -58,6 +59,9 @@ pub enum ClientCommand {
     /// List, describe, reset and delete consumer groups
     #[command(subcommand, after_help = Exit::HELP)]
     Group(GroupCommand),
+    /// List, describe and abort transactions
+    #[command(subcommand, after_help = Exit::HELP)]
+    Transaction(TransactionCommand),
     /// Deliver the messages of topics to HTTP endpoints
     #[command(subcommand, after_help = Exit::HELP)]
     Subscription(SubscriptionCommand),
@@ -168,6 +172,7 @@ async fn dispatch(
         ClientCommand::Export(args) => manifests::export(args, context).boxed(),
         ClientCommand::Validate(args) => manifests::validate(args, context).boxed(),
         ClientCommand::Group(command) => groups::run(command, context).boxed(),
+        ClientCommand::Transaction(command) => transactions::run(command, context).boxed(),
         ClientCommand::Service(command) => services::run(command, context).boxed(),
         ClientCommand::Subscription(command) => subscriptions::run(command, context).boxed(),
         ClientCommand::Connector(command) => connectors::run(command, context).boxed(),

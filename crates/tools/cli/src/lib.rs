@@ -45,6 +45,7 @@ mod source;
 mod subscriptions;
 mod topics;
 mod trace;
+mod transactions;
 mod values;
 
 pub use command::{ClientCommand, run};

@@ -109,6 +109,10 @@ impl Teams {
                 r#"group_id: "bravo.billing" offsets { topic: "bravo.orders" }"#,
             ),
             (
+                "Transactions/InitProducer",
+                r#"transactional_id: "bravo.writer""#,
+            ),
+            (
                 "Jobs/AcquireJob",
                 r#"job: "bravo.export" owner_id: "one" session_timeout_ms: 60000"#,
             ),

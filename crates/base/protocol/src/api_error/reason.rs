@@ -16,7 +16,7 @@ pub enum ErrorReason {
     InvalidTransactionState,
     /// With `InvalidArgument`: the partition or group is not part of an open transaction.
     NotInTransaction,
-    /// With `ProducerFenced`: the transactional id is unknown, or has another producer id.
+    /// With `ProducerFenced` or `UnknownProducer`: the transactional id is unknown, or has another producer id.
     UnknownTransactionalId,
     /// With `VersionConflict`: the partition does not end at the offset that a conditional append expects.
     UnexpectedOffset,

@@ -95,11 +95,7 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
                 self.offsets.len()
             )));
         }
-        let deadline = Instant::now() + CHECK_TIMEOUT;
-        let checked = futures::stream::iter(self.offsets.clone())
-            .map(|commit| check(node.clone(), origin.clone(), commit, deadline))
-            .buffered(CHECKS_MAX);
-        let checked: Vec<Result<OffsetCommit, ApiError>> = checked.collect().await;
+        let checked = check_commits(node, origin, self.offsets.clone()).await;
         let missed = self
             .offsets
             .iter()
@@ -150,6 +146,19 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
     ) -> Result<Response<Self::Response>, Status> {
         client.commit_offsets(request).await
     }
+}
+
+/// Checks each commit. The results are in the same order.
+pub(crate) async fn check_commits(
+    node: &Arc<Node>,
+    origin: &Origin,
+    commits: Vec<v1::OffsetCommit>,
+) -> Vec<Result<OffsetCommit, ApiError>> {
+    let deadline = Instant::now() + CHECK_TIMEOUT;
+    let checked = futures::stream::iter(commits)
+        .map(|commit| check(node.clone(), origin.clone(), commit, deadline))
+        .buffered(CHECKS_MAX);
+    checked.collect().await
 }
 
 /// Checks that the caller may consume the topic, and that the partition and the offset exist.

@@ -16,6 +16,7 @@ mod service;
 mod settle;
 mod topic_access;
 
+pub(crate) use commit::check_commits;
 pub(crate) use inbox_members::{
     Standing, Standings, UNCHECKED, registry_here, service_of_inbox_group,
 };

@@ -76,6 +76,7 @@ macro_rules! routine_calls {
 // An enlistment also needs `Publish` on each topic and `Consume` on each group.
 routine_calls! {
     InitTransactionsRequest -> InitTransactionsResponse needs Publish;
+    InitOnceRequest -> InitTransactionsResponse needs Publish;
     EnlistRequest -> EnlistResponse needs Publish;
     EndTransactionRequest -> EndTransactionResponse needs Publish;
     DescribeTransactionRequest -> DescribeTransactionResponse needs Describe;
@@ -157,6 +158,7 @@ macro_rules! coordinator_calls {
 
 coordinator_calls! {
     init(InitTransactionsRequest), reads first: false, reads a copy: false, |led, call| led.init(call).await;
+    init_once(InitOnceRequest), reads first: false, reads a copy: false, |led, call| led.init_once(call).await;
     enlist(EnlistRequest), reads first: false, reads a copy: false, |led, call| led.enlist(call).await;
     end(EndTransactionRequest), reads first: false, reads a copy: false, |led, call| led.end(call).await;
     abort(AbortTransactionRequest), reads first: true, reads a copy: false, |led, call| led.abort(call).await;

@@ -50,12 +50,7 @@ impl LedId<'_> {
             return Err(TransactionError::Refused(refusal));
         }
         let current = request.current.map(|it| read_producer(Some(it)));
-        let is_new = self.look(|_| ()).is_err();
-        let spare = if is_new {
-            Some(self.service.metadata.next_producer_id().await?)
-        } else {
-            None
-        };
+        let spare = self.spare_if_new().await?;
         let init = |needed: Option<ProducerId>| TransactionCommand::Init {
             id: self.id.clone(),
             timeout_ms,
@@ -67,6 +62,27 @@ impl LedId<'_> {
         Ok(internal::InitTransactionsResponse {
             refusal: TransactionRefusal::None.into(),
             producer: Some(producer_message(status.producer)),
+        })
+    }
+
+    pub(super) async fn init_once(
+        &self,
+        request: internal::InitOnceRequest,
+    ) -> Result<internal::InitTransactionsResponse, TransactionError> {
+        let spare = self.spare_if_new().await?;
+        let init = |needed: Option<ProducerId>| TransactionCommand::InitOnce {
+            id: self.id.clone(),
+            timeout_ms: request.timeout_ms.clamp(1, TRANSACTION_TIMEOUT_MS_MAX),
+            spare: needed.or(spare),
+        };
+        let producer = match self.propose(init).await {
+            Err(TransactionError::Rejected(TransactionRejection::AlreadyCommitted)) => None,
+            initialized => Some(producer_message(initialized?.producer)),
+        };
+        self.wait_for_markers().await?;
+        Ok(internal::InitTransactionsResponse {
+            refusal: TransactionRefusal::None.into(),
+            producer,
         })
     }
 
@@ -185,6 +201,14 @@ impl LedId<'_> {
         self.propose(abort).await?;
         send_markers(self.service, self.coordinator, &self.id);
         Ok(())
+    }
+
+    /// A new id always needs a producer id, so this saves a rejected command.
+    async fn spare_if_new(&self) -> Result<Option<ProducerId>, ApiError> {
+        if self.look(|_| ()).is_ok() {
+            return Ok(None);
+        }
+        Ok(Some(self.service.metadata.next_producer_id().await?))
     }
 
     async fn add(

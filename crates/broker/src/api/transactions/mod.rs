@@ -22,4 +22,6 @@ mod service;
 mod subjects;
 
 pub(crate) use maintenance::maintain;
+pub(crate) use refusal::require_accepted;
 pub(crate) use service::{FirstBatch, TransactionService};
+pub(crate) use subjects::read_id;

@@ -25,9 +25,9 @@ impl TransactionError {
                 TransactionRefusal::Concurrent
             }
             TransactionRejection::Fenced => TransactionRefusal::Fenced,
-            TransactionRejection::InvalidState | TransactionRejection::OtherTransaction(_) => {
-                TransactionRefusal::InvalidState
-            }
+            TransactionRejection::AlreadyCommitted
+            | TransactionRejection::InvalidState
+            | TransactionRejection::OtherTransaction(_) => TransactionRefusal::InvalidState,
             TransactionRejection::Limit => TransactionRefusal::Limit,
             TransactionRejection::NotEnlisted => TransactionRefusal::NotEnlisted,
             TransactionRejection::UnknownProducer => TransactionRefusal::UnknownProducer,
@@ -48,7 +48,7 @@ impl From<ApiError> for TransactionError {
 }
 
 /// Turns the refusal in a response into an error of the public API.
-pub(super) fn require_accepted(id: &str, refusal: TransactionRefusal) -> Result<(), ApiError> {
+pub(crate) fn require_accepted(id: &str, refusal: TransactionRefusal) -> Result<(), ApiError> {
     let (code, reason, what) = match refusal {
         TransactionRefusal::None => return Ok(()),
         TransactionRefusal::Concurrent => (

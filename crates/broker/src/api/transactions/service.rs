@@ -96,7 +96,7 @@ impl TransactionService {
     }
 
     /// Fails while some nodes run an earlier release, with an error that clients do not retry.
-    pub(super) async fn require_support(&self) -> Result<(), ApiError> {
+    pub(crate) async fn require_support(&self) -> Result<(), ApiError> {
         let node = &self.node;
         if node.state().format_level() >= LEVEL || node.settled_format_level().await >= LEVEL {
             return Ok(());

@@ -24,7 +24,7 @@ pub(crate) struct ByGroup(pub(super) GroupId);
 #[derive(Clone)]
 pub(crate) struct ByNumber(String);
 
-pub(super) fn read_id(text: &str) -> Result<TransactionalId, ApiError> {
+pub(crate) fn read_id(text: &str) -> Result<TransactionalId, ApiError> {
     TransactionalId::parse(text).map_err(|error| errors::invalid(error.to_string()))
 }
 

@@ -13,7 +13,7 @@ use crate::extract::{AtMost, Caller, FromObject, InBody, InPath, InQuery, PageQu
 use crate::problem::{Problem, ProblemBody};
 
 /// Maximum number of offsets in one request.
-const OFFSETS_MAX: usize = 10_000;
+pub(super) const OFFSETS_MAX: usize = 10_000;
 
 /// Consumer groups, sorted by id.
 #[derive(Debug, Serialize, ToSchema)]
@@ -189,18 +189,7 @@ pub(crate) async fn set_offsets(
             "expected 1 to {OFFSETS_MAX} offsets"
         )));
     }
-    let mut offsets = BTreeMap::new();
-    for FromObject(one) in given {
-        let partition = PartitionIndex::new(one.partition);
-        let name = PartitionName::new(topic_name(&one.topic)?, partition);
-        if let Some(before) = offsets.insert(name.clone(), Offset::new(one.offset))
-            && before.get() != one.offset
-        {
-            return Err(Problem::invalid(format!(
-                "the request has two different offsets for {name}"
-            )));
-        }
-    }
+    let offsets = read_offsets(given)?;
     let outcomes = caller
         .client
         .admin()
@@ -232,6 +221,24 @@ pub(crate) async fn delete(
     let group = group_id(&group)?;
     caller.client.admin().delete_group(&group).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) fn read_offsets(
+    given: Vec<FromObject<OffsetBody>>,
+) -> Result<BTreeMap<PartitionName, Offset>, Problem> {
+    let mut offsets = BTreeMap::new();
+    for FromObject(one) in given {
+        let partition = PartitionIndex::new(one.partition);
+        let name = PartitionName::new(topic_name(&one.topic)?, partition);
+        if let Some(before) = offsets.insert(name.clone(), Offset::new(one.offset))
+            && before.get() != one.offset
+        {
+            return Err(Problem::invalid(format!(
+                "the request has two different offsets for {name}"
+            )));
+        }
+    }
+    Ok(offsets)
 }
 
 fn group_id(text: &str) -> Result<GroupId, Problem> {

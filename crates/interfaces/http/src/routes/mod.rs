@@ -20,6 +20,7 @@ mod services;
 mod subscriptions;
 mod topics;
 mod trace;
+mod transactions;
 mod verifications;
 
 use std::future::ready;
@@ -63,6 +64,7 @@ pub use self::metrics::MetricsText;
         (name = "topics", description = "List, describe, create, change and delete topics"),
         (name = "schemas", description = "JSON Schemas of topics"),
         (name = "groups", description = "Consumer groups, their offsets and their lag"),
+        (name = "transactions", description = "Write to several topics and commit offsets, all or nothing"),
         (name = "subscriptions", description = "Delivery of messages to HTTP endpoints"),
         (name = "connectors", description = "Changes of PostgreSQL tables as records"),
         (name = "services", description = "The registry of services, their health, and messages and calls between them"),
@@ -131,6 +133,7 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(groups::list))
         .routes(routes!(groups::describe, groups::delete))
         .routes(routes!(groups::set_offsets))
+        .merge(transaction_api())
         .merge(subscription_api())
         .routes(routes!(owners::set_for_subscription))
         .routes(routes!(owners::set_for_connector))
@@ -169,6 +172,14 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(services::messages::send))
         .routes(routes!(services::messages::call))
         .routes(routes!(services::messages::graph))
+}
+
+fn transaction_api() -> OpenApiRouter<HttpState> {
+    OpenApiRouter::new()
+        .routes(routes!(transactions::list))
+        .routes(routes!(transactions::describe))
+        .routes(routes!(transactions::commit))
+        .routes(routes!(transactions::abort))
 }
 
 fn subscription_api() -> OpenApiRouter<HttpState> {

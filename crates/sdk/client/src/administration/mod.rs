@@ -23,6 +23,7 @@ mod subscription_results;
 mod subscription_state;
 mod subscriptions;
 mod topics;
+mod transactions;
 mod verifications;
 mod zones;
 
@@ -82,6 +83,7 @@ pub use subscriptions::{
 };
 pub use topics::TopicSettings;
 pub use topics::{NewTopic, TopicDescription, TopicPartition, TopicSummary};
+pub use transactions::{TransactionDescription, TransactionState, TransactionSummary};
 pub use verifications::{
     DifferenceKind, KeyDifference, TableVerification, Verification, VerificationCounts,
     VerificationOutcome, VerifyOptions,

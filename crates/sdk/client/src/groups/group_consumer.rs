@@ -12,6 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 use super::config::GroupConfig;
+use super::group_offsets::GroupOffsets;
 use super::holdings::{Holdings, OffsetCommit};
 use super::missed::{MissedLog, MissedRecords};
 use super::offsets;
@@ -229,6 +230,21 @@ impl GroupConsumer {
             })
             .collect::<Result<_, ClientError>>()?;
         self.send_commits(commits).await
+    }
+
+    /// Returns the positions after all records that were returned so far, for a transaction. Add them to it before the next
+    /// `poll`, which may release partitions. If the transaction aborts, this member does not return its records again:
+    /// [`leave`](Self::leave), and create a new one. Requires that `auto_commit` is off.
+    pub fn offsets(&mut self) -> Result<GroupOffsets, ClientError> {
+        if self.config.auto_commit.is_some() {
+            return Err(ClientError::invalid("transactions need auto_commit: None"));
+        }
+        self.check_membership()?;
+        self.note_positions();
+        let commits = self.holdings.uncommitted();
+        let commits = commits.iter().map(|one| write_commit(one, &self.missed));
+        let (group, member) = (&self.config.group, self.holdings.member());
+        Ok(GroupOffsets::of_member(group, member, commits.collect()))
     }
 
     /// Returns the committed offsets of the assigned partitions.

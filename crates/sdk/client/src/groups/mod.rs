@@ -12,6 +12,7 @@
 mod assignment;
 mod config;
 mod group_consumer;
+mod group_offsets;
 mod holdings;
 #[cfg(test)]
 mod holdings_test;
@@ -24,5 +25,6 @@ pub(crate) use assignment::Assignment;
 pub use assignment::HeldPartition;
 pub use config::{GroupConfig, Subscription};
 pub use group_consumer::GroupConsumer;
+pub use group_offsets::GroupOffsets;
 pub use missed::MissedRecords;
 pub use offsets::CommittedOffset;

@@ -30,16 +30,6 @@ pub struct BatchWriter {
     links: Mutex<HashMap<u64, Arc<Link>>>,
 }
 
-/// How a batch relates to the previous one for its partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum BatchOrder {
-    /// The batch does not depend on earlier ones.
-    Independent,
-    /// The batch is refused if the previous one fails and its producer will send it again.
-    AfterPrevious,
-}
-
 /// A batch that was sent.
 #[derive(Debug)]
 pub struct SentBatch {
@@ -62,33 +52,6 @@ impl BatchWriter {
         batch: Bytes,
         timeout: Duration,
     ) -> Result<SentBatch, ClientError> {
-        let options = v1::ProduceRequest::default();
-        self.submit(destination, batch, timeout, options).await
-    }
-
-    /// Like [`send`](Self::send), for a batch of a Kafka producer. The node applies Kafka's rules to it.
-    pub async fn send_for_kafka(
-        &self,
-        destination: (&TopicName, PartitionIndex),
-        batch: Bytes,
-        timeout: Duration,
-        order: BatchOrder,
-    ) -> Result<SentBatch, ClientError> {
-        let options = v1::ProduceRequest {
-            after_previous: Some(order == BatchOrder::AfterPrevious),
-            kafka_rules: true,
-            ..v1::ProduceRequest::default()
-        };
-        self.submit(destination, batch, timeout, options).await
-    }
-
-    async fn submit(
-        &self,
-        destination: (&TopicName, PartitionIndex),
-        batch: Bytes,
-        timeout: Duration,
-        options: v1::ProduceRequest,
-    ) -> Result<SentBatch, ClientError> {
         let (topic, partition) = destination;
         let timeout_ms = timeout.as_millis();
         let timeout_ms = timeout_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
@@ -98,7 +61,7 @@ impl BatchWriter {
             timeout_ms: timeout_ms as u32,
             no_forward: true,
             payload: Some(Payload::Batch(batch)),
-            ..options
+            ..v1::ProduceRequest::default()
         };
         let link = self.link((topic, partition))?;
         let response = link.submit(request).await?;

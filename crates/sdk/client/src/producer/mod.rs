@@ -30,7 +30,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
-pub use batch_writer::{BatchOrder, BatchWriter, SentBatch};
+pub use batch_writer::{BatchWriter, SentBatch};
 pub use config::{ProducerConfig, ProducerOwner};
 pub use delivery::{Delivered, Delivery};
 pub use link::{BatchReceipt, StoredBatch};

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use flotilla_client::{
-    ConsumerConfig, ConsumerRecord, FetchOptions, FetchedRecords, Offset, OffsetSpec,
+    Client, ConsumerConfig, ConsumerRecord, FetchOptions, FetchedRecords, Offset, OffsetSpec,
     PartitionIndex, StaleReads, TopicName,
 };
-use flotilla_ingress::CallerClient;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -22,7 +21,7 @@ const WAITING_BYTES: usize = 64 << 10;
 
 /// The state of a read request.
 struct Reading<'a> {
-    caller: &'a CallerClient,
+    client: &'a Client,
     topic: TopicName,
     positions: Positions,
     records: Vec<ConsumerRecord>,
@@ -34,15 +33,15 @@ struct Reading<'a> {
 /// are those of the first partition; the returned positions are the next offsets of all partitions.
 pub(crate) async fn fetch(
     closing: &CancellationToken,
-    caller: &CallerClient,
+    client: &Client,
     options: FetchOptions,
     seen: Option<Positions>,
 ) -> Result<(FetchedRecords, Positions), Problem> {
     let earlier = seen.clone().unwrap_or_default();
     let mut reading = Reading {
-        caller,
+        client,
         topic: options.topic.clone(),
-        positions: begin(caller, &options, seen).await?,
+        positions: begin(client, &options, seen).await?,
         records: Vec::new(),
         records_left: options.records_max,
         bytes_left: options.bytes_max,
@@ -84,11 +83,11 @@ pub(crate) async fn fetch(
 /// The start offsets of all partitions. A partition that was added since the last response is read from its first
 /// record.
 async fn begin(
-    caller: &CallerClient,
+    client: &Client,
     options: &FetchOptions,
     seen: Option<Positions>,
 ) -> Result<Positions, Problem> {
-    let admin = caller.client.admin();
+    let admin = client.admin();
     let listed = reachable::list_offsets(&admin, &options.topic, &[], options.start);
     let mut positions = Positions::default();
     for listed in listed.await? {
@@ -105,7 +104,7 @@ async fn begin(
 impl Reading<'_> {
     /// Reads the existing records, up to the limits.
     async fn read(&mut self) -> Result<(), Problem> {
-        let admin = self.caller.client.admin();
+        let admin = self.client.admin();
         let ends = reachable::list_offsets(&admin, &self.topic, &[], OffsetSpec::Latest);
         for listed in ends.await? {
             let (partition, end) = (listed.partition, listed.offset?);
@@ -132,7 +131,7 @@ impl Reading<'_> {
     async fn read_some(&mut self, partition: PartitionIndex) -> Result<FetchedRecords, Problem> {
         let start = self.positions.0.get(&partition).copied();
         let start = OffsetSpec::Offset(start.unwrap_or(Offset::ZERO));
-        let fetched = self.caller.client.fetch(FetchOptions {
+        let fetched = self.client.fetch(FetchOptions {
             records_max: self.records_left,
             bytes_max: self.bytes_left,
             ..FetchOptions::new(self.topic.clone(), partition, start)
@@ -149,7 +148,7 @@ impl Reading<'_> {
 
     /// Waits until a partition has a record at or after its position.
     async fn wait(&self, wait: Duration) -> Result<(), Problem> {
-        let mut consumer = self.caller.client.consumer(ConsumerConfig {
+        let mut consumer = self.client.consumer(ConsumerConfig {
             prefetch_bytes: WAITING_BYTES,
             fetch_bytes: WAITING_BYTES,
             ..ConsumerConfig::default()

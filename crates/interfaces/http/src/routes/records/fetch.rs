@@ -5,11 +5,11 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::header;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use flotilla_client::{
-    ClientError, FetchOptions, FetchedRecords, Offset, OffsetSpec, PartitionIndex, TopicName,
+    Client, ClientError, FetchOptions, FetchedRecords, Offset, OffsetSpec, PartitionIndex,
+    TopicName,
 };
-use flotilla_ingress::CallerClient;
 use flotilla_net::ConnectionHandle;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
@@ -17,8 +17,10 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::all_partitions;
 use super::all_partitions::FIRST;
+use super::conditional::tagged;
 use super::memory::Room;
 use super::positions::Positions;
+use super::reader;
 use super::record::RecordBody;
 use crate::extract::{Caller, InPath, InQuery, read_number, read_time, topic_name};
 use crate::problem::{Problem, ProblemBody};
@@ -54,6 +56,8 @@ pub(crate) struct FetchQuery {
     /// Time to wait for a record if there is none, in milliseconds, up to 30,000. By default 0.
     #[param(minimum = 0, maximum = 30_000)]
     wait_ms: Option<u64>,
+    /// Also return the records of open and aborted transactions.
+    uncommitted: Option<bool>,
 }
 
 /// Records with their positions. If the topic has several partitions and all were read, `next` is the position for the
@@ -108,20 +112,21 @@ pub(crate) async fn fetch(
 ) -> Result<Response, Problem> {
     let topic = topic_name(&topic)?;
     let closing = state.callers.closing();
+    let client = reader(&caller.client, query.uncommitted);
     let positions = query.take_positions();
     let is_of_one = query.partition.is_some() || query.offset.as_deref().is_some_and(is_offset);
     // Invalid parameters are refused before any request to the cluster.
     let options = query.options(topic.clone())?;
     let is_of_all =
-        positions.is_some() || (!is_of_one && caller.client.partition_count(&topic).await? > 1);
+        positions.is_some() || (!is_of_one && client.partition_count(&topic).await? > 1);
     let partition = if is_of_all { FIRST } else { options.partition };
     let read = async |options, positions| match is_of_all {
         true => {
             let (fetched, next) =
-                all_partitions::fetch(closing, &caller, options, positions).await?;
+                all_partitions::fetch(closing, &client, options, positions).await?;
             Ok::<_, Problem>((fetched, Some(next)))
         }
-        false => Ok((fetch_until(closing, &caller, options).await?, None)),
+        false => Ok((fetch_until(closing, &client, options).await?, None)),
     };
     let (mut fetched, mut next) = read(options.clone(), positions).await?;
     let connection = ConnectionHandle::current();
@@ -146,13 +151,15 @@ pub(crate) async fn fetch(
             Some(lease)
         }
     };
+    let end = (!is_of_all).then_some(fetched.high_watermark);
     let body = serde_json::to_vec(&FetchedBody::new(&topic, partition, fetched, next));
     let mut body = Bytes::from(body.expect("invariant: records can be written as JSON"));
     if let Some(mut lease) = lease {
         lease.settle(body.len());
         body = lease.attach(body);
     }
-    Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
+    let response = ([(header::CONTENT_TYPE, "application/json")], body);
+    Ok(tagged(response, end))
 }
 
 fn is_offset(text: &str) -> bool {
@@ -182,18 +189,18 @@ impl FetchedBody {
 /// Fetches records. Waits for a first record until the timeout or until the node stops.
 async fn fetch_until(
     closing: &CancellationToken,
-    caller: &CallerClient,
+    client: &Client,
     options: FetchOptions,
 ) -> Result<FetchedRecords, ClientError> {
     let at_once = FetchOptions {
         wait: Duration::ZERO,
         ..options.clone()
     };
-    let fetched = caller.client.fetch(at_once).await?;
+    let fetched = client.fetch(at_once).await?;
     if !fetched.records.is_empty() || options.wait.is_zero() {
         return Ok(fetched);
     }
-    let waiting = caller.client.fetch(FetchOptions {
+    let waiting = client.fetch(FetchOptions {
         start: OffsetSpec::Offset(fetched.next),
         ..options
     });

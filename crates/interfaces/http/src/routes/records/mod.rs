@@ -1,6 +1,7 @@
 //! Records: publish, fetch, follow and search.
 
 mod all_partitions;
+mod conditional;
 pub(crate) mod fetch;
 mod json_payload;
 mod memory;
@@ -11,3 +12,13 @@ mod reachable;
 pub(crate) mod record;
 pub(super) mod search;
 pub(super) mod tail;
+
+use flotilla_client::Client;
+
+/// The client for a request with the parameter `uncommitted`.
+fn reader(client: &Client, uncommitted: Option<bool>) -> Client {
+    match uncommitted {
+        Some(true) => client.with_uncommitted_reads(),
+        Some(false) | None => client.clone(),
+    }
+}

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
+use axum::response::Response;
 use flotilla_client::{
     ErrorCode, FetchOptions, MESSAGE_ID_HEADER, OffsetSpec, PartitionIndex, ProducerRecord,
     Publication, Published, TopicName,
@@ -13,6 +14,7 @@ use flotilla_types::limits::RECORD_BYTES_DEFAULT;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::conditional;
 use super::record::new_message_id;
 use crate::body::{ReadBody, declared_length};
 use crate::extract::{Caller, InPath, NoDelay, admit, read_number, topic_name};
@@ -92,6 +94,8 @@ impl PublishedBody {
             "Key of the record. Records with the same key are stored in order"),
         ("Flotilla-Partition" = Option<u32>, Header, description =
             "Partition. By default it is selected by the key, or else by the message id, or else by the node"),
+        ("If-Match" = Option<String>, Header, description =
+            "Store only if the partition ends at this offset. Otherwise the request fails with 412"),
         ("Flotilla-Header-*" = Option<String>, Header, description =
             "Header of the record. Its name is the part after `Flotilla-Header-`"),
     ),
@@ -110,16 +114,22 @@ pub(crate) async fn publish(
     _: NoDelay,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<PublishedBody>, Problem> {
+) -> Result<Response, Problem> {
     let topic = topic_name(&topic)?;
+    let expected = conditional::expected_end(&headers)?;
     let body = read_payload(&state, &caller, &topic, &headers, body).await?;
     let (id, publication) = read_publication(topic.clone(), &headers, body.bytes.clone())?;
     admit(&state, &caller, Rate::Write, payload_bytes(&publication)).await?;
-    let published = caller.publisher.publish(publication).await?;
+    let published = match expected {
+        Some(expected) => conditional::append(&caller, expected, vec![publication]).await?[0],
+        None => caller.publisher.publish(publication).await?,
+    };
     if published.duplicate && headers.contains_key(IDEMPOTENCY_KEY) {
         refuse_other_body(&caller, &topic, &published, &body.bytes).await?;
     }
-    Ok(Json(PublishedBody::new(id, &topic, published)))
+    let end = expected.map(|expected| expected.advance(1));
+    let response = Json(PublishedBody::new(id, &topic, published));
+    Ok(conditional::tagged(response, end))
 }
 
 /// The size of key, value and headers.

@@ -5,13 +5,14 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use flotilla_client::TopicName;
+use flotilla_client::{Offset, TopicName};
 use flotilla_ingress::{CallerClient, Rate, Submitted};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
+use super::conditional;
 use super::publish::PublishedBody;
 use super::record::NewRecord;
 use crate::extract::{AtMost, Caller, InPath, NoDelay, admit, media_type, read_object, topic_name};
@@ -21,7 +22,7 @@ use crate::state::HttpState;
 const JSON: &str = "application/json";
 const NDJSON: &str = "application/x-ndjson";
 /// Maximum number of records in one request.
-const RECORDS_MAX: usize = 10_000;
+pub(crate) const RECORDS_MAX: usize = 10_000;
 
 /// The result of one record.
 #[derive(Debug, Serialize, ToSchema)]
@@ -51,7 +52,11 @@ pub(crate) struct OutcomesBody {
     operation_id = "publish_many",
     path = "/v1/topics/{topic}/records",
     tag = "records",
-    params(("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    params(
+        ("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$"),
+        ("If-Match" = Option<String>, Header, description =
+            "Store only if the partition ends at this offset. Otherwise the request fails with 412"),
+    ),
     request_body(content(
         (Vec<NewRecord> = "application/json"),
         (String = "application/x-ndjson"),
@@ -78,6 +83,7 @@ pub(crate) async fn publish_many(
     body: Body,
 ) -> Result<Response, Problem> {
     let topic = topic_name(&topic)?;
+    let expected = conditional::expected_end(&headers)?;
     let is_ndjson = match media_type(&headers).as_deref() {
         None | Some(JSON) => false,
         Some(NDJSON | "application/jsonl") => true,
@@ -97,6 +103,11 @@ pub(crate) async fn publish_many(
         split_array(&body.bytes)?
     };
     admit(&state, &caller, Rate::Write, body.bytes.len()).await?;
+    if let Some(expected) = expected {
+        let outcomes = append_at(&caller, &topic, expected, records).await?;
+        let end = expected.advance(outcomes.len() as u64);
+        return Ok(conditional::tagged(respond(outcomes, is_ndjson), Some(end)));
+    }
     let outcomes = publish_in_order(&caller, &topic, records).await;
     Ok(respond(outcomes, is_ndjson))
 }
@@ -181,6 +192,24 @@ async fn publish_in_order(
         });
     }
     outcomes
+}
+
+async fn append_at(
+    caller: &CallerClient,
+    topic: &TopicName,
+    expected: Offset,
+    records: Vec<&[u8]>,
+) -> Result<Vec<OutcomeBody>, Problem> {
+    let (mut ids, mut publications) = (Vec::new(), Vec::new());
+    for record in records {
+        let (id, publication) = read_record(record)?.into_publication(topic.clone())?;
+        ids.push(id);
+        publications.push(publication);
+    }
+    let published = conditional::append(caller, expected, publications).await?;
+    let bodies = ids.into_iter().zip(published);
+    let bodies = bodies.map(|(id, published)| PublishedBody::new(id, topic, published));
+    Ok(bodies.map(OutcomeBody::Published).collect())
 }
 
 async fn submit(

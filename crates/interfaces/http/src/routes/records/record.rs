@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::json_payload::payload_of;
-use crate::extract::{AtMost, FromObject, read_time};
+use crate::extract::{AtMost, FromObject, read_time, topic_name};
 use crate::problem::Problem;
 
 /// A record to publish. `value` and `value_base64` cannot be combined, nor can `key` and `key_base64`. A record from a
@@ -63,7 +63,7 @@ pub(crate) struct NewRecord {
     #[serde(default)]
     #[schema(minimum = 0)]
     offset: Option<u64>,
-    /// Topic of a record that was read. The path names the topic to publish to. Only a record with an `offset` can name another one.
+    /// Required in a transaction. Otherwise the topic of a record that was read. The path names the topic to publish to. Only a record with an `offset` can name another one.
     #[serde(default)]
     topic: Option<String>,
 }
@@ -109,6 +109,12 @@ pub(crate) struct RecordBody {
 }
 
 impl NewRecord {
+    /// The topic of a record whose request has none in its path.
+    pub(crate) fn named_topic(&self) -> Result<TopicName, Problem> {
+        let topic = self.topic.as_deref();
+        topic_name(topic.ok_or_else(|| Problem::invalid("each record must have a topic"))?)
+    }
+
     /// Converts the record to a publication. Also returns its message id.
     pub(crate) fn into_publication(
         self,

@@ -31,10 +31,21 @@ impl Transactions {
                 spare,
             } => {
                 match self.ids.get_mut(id) {
+                    Some(known) if known.commits_once => {
+                        return Err(TransactionRejection::InvalidState);
+                    }
                     Some(known) => known.init(*current, *spare)?,
                     None => self.add(id, *spare, now)?,
                 }
                 self.require(id)?.timeout_ms = *timeout_ms;
+                id
+            }
+            TransactionCommand::InitOnce {
+                id,
+                timeout_ms,
+                spare,
+            } => {
+                self.init_once(id, *spare, now)?.timeout_ms = *timeout_ms;
                 id
             }
             TransactionCommand::Enlist {
@@ -75,6 +86,25 @@ impl Transactions {
         }))
     }
 
+    fn init_once(
+        &mut self,
+        id: &TransactionalId,
+        spare: Option<ProducerId>,
+        now: Timestamp,
+    ) -> Result<&mut Transactional, TransactionRejection> {
+        match self.ids.get_mut(id) {
+            Some(known) if !known.commits_once => return Err(TransactionRejection::InvalidState),
+            Some(known) if known.last_verdict() == Some(Verdict::Commit) => {
+                return Err(TransactionRejection::AlreadyCommitted);
+            }
+            Some(known) => known.init(None, spare)?,
+            None => self.add(id, spare, now)?,
+        }
+        let known = self.require(id)?;
+        known.commits_once = true;
+        Ok(known)
+    }
+
     fn add(&mut self, id: &TransactionalId, spare: Option<ProducerId>, now: Timestamp) -> Applied {
         let producer = spare.ok_or(TransactionRejection::NeedsProducerId)?;
         // Some applications use a new id for each transaction.
@@ -92,6 +122,7 @@ impl Transactions {
             active_at: now,
             phase: TransactionPhase::Idle,
             last: None,
+            commits_once: false,
         };
         self.ids.insert(id.clone(), known);
         Ok(())

@@ -73,6 +73,16 @@ pub enum TransactionCommand {
         #[cbor(n(0), with = "stored")]
         before: Timestamp,
     },
+    /// Like `Init`, for an id that commits at most one transaction. It is rejected after that commit.
+    #[n(6)]
+    InitOnce {
+        #[cbor(n(0), with = "stored")]
+        id: TransactionalId,
+        #[n(1)]
+        timeout_ms: u32,
+        #[cbor(n(2), with = "stored")]
+        spare: Option<ProducerId>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

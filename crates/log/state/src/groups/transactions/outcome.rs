@@ -15,6 +15,8 @@ pub struct TransactionStatus {
 /// Why a command was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionRejection {
+    /// The only transaction of the id has committed.
+    AlreadyCommitted,
     /// The previous transaction is still ending.
     Concurrent,
     Fenced,

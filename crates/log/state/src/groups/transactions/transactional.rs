@@ -49,6 +49,9 @@ pub struct Transactional {
     /// `None` if no transaction has ended since the last `Init`.
     #[n(5)]
     pub(super) last: Option<Ended>,
+    /// Whether the id was made by `InitOnce`.
+    #[n(6)]
+    pub(super) commits_once: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

@@ -19,7 +19,7 @@ use self::conditions::{Conditions, FoundRecordBody};
 use self::scan::{Order, Scan, Source};
 use self::selector::Selector;
 use super::positions::Positions;
-use super::reachable;
+use super::{reachable, reader};
 use crate::extract::{Caller, InPath, InQuery, read_time, topic_name};
 use crate::problem::{Problem, ProblemBody};
 use crate::state::HttpState;
@@ -54,6 +54,8 @@ pub(crate) struct SearchQuery {
     /// Maximum number of records, from 1 to 1,000. By default 50.
     #[param(minimum = 1, maximum = 1_000)]
     limit: Option<usize>,
+    /// Also return the records of open and aborted transactions.
+    uncommitted: Option<bool>,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -98,12 +100,13 @@ pub(crate) async fn search(
     }
     let (topic, share) = (topic_name(&topic)?, caller.client.compute_share());
     let conditions = Conditions::read(&query, &share).await?;
-    let mut scans = query.scans(&caller.client.admin(), &topic).await?;
+    let client = reader(&caller.client, query.uncommitted);
+    let mut scans = query.scans(&client.admin(), &topic).await?;
     let remaining = |scans: &[Scan]| scans.iter().map(Scan::remaining).sum::<u64>();
     let before = remaining(&scans);
     let place = state.searches.take(&share).await;
     let source = Source {
-        client: caller.client.clone(),
+        client,
         topic,
         order: query.order,
         selector: Selector::new(conditions, place, share),

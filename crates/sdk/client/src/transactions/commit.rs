@@ -1,0 +1,88 @@
+//! A whole transaction in one call.
+
+use flotilla_protocol::v1;
+use flotilla_types::{Offset, PartitionIndex};
+
+use super::{RESPONSE_TIMEOUT, transactions_client};
+use crate::core::{Core, within};
+use crate::indefinite_attempts::IndefiniteAttempts;
+use crate::{ClientError, GroupOffsets, ProducerRecord, Publication, Published};
+
+/// The content of [`Client::commit`](crate::Client::commit).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Transaction {
+    /// A new id for each transaction, and the same for all of its attempts. It has the form of a group id.
+    pub id: String,
+    /// At most 100,000, with 16 MiB in total. Records for the same partition are stored in this order.
+    pub records: Vec<ProducerRecord>,
+    pub offsets: Option<GroupOffsets>,
+}
+
+/// The result of [`Client::commit`](crate::Client::commit).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Committed {
+    /// Whether an earlier attempt with this id has committed, possibly one of the client's own retries.
+    pub duplicate: bool,
+    /// In the order of the transaction. Empty for a duplicate.
+    pub records: Vec<Published>,
+}
+
+impl Transaction {
+    /// An empty transaction.
+    pub fn new(id: impl Into<String>) -> Self {
+        Self {
+            id: id.into(),
+            records: Vec::new(),
+            offsets: None,
+        }
+    }
+
+    #[must_use]
+    pub fn record(mut self, record: ProducerRecord) -> Self {
+        self.records.push(record);
+        self
+    }
+
+    #[must_use]
+    pub fn offsets(mut self, offsets: GroupOffsets) -> Self {
+        self.offsets = Some(offsets);
+        self
+    }
+}
+
+pub(crate) async fn commit(
+    core: &Core,
+    transaction: Transaction,
+) -> Result<Committed, ClientError> {
+    core.config.check_credentials()?;
+    let records = transaction.records.into_iter();
+    let records = records.map(|record| v1::AddressedRecord {
+        topic: record.topic.to_string(),
+        partition: record.partition.map(PartitionIndex::get),
+        record: Some(Publication::new(record).into_message()),
+    });
+    let request = v1::CommitRequest {
+        transactional_id: transaction.id,
+        records: records.collect(),
+        offsets: transaction.offsets.map(GroupOffsets::into_message),
+    };
+    let indefinite = IndefiniteAttempts::default();
+    let send = |channel, timeout| {
+        let request = within(timeout, request.clone());
+        let attempt = async move { transactions_client(channel).commit(request).await };
+        indefinite.clone().attempt(attempt)
+    };
+    let response = Box::pin(core.call_slow(RESPONSE_TIMEOUT, send)).await;
+    let response = response.map_err(|error| indefinite.resolve(error))?;
+    let records = response.records.iter().map(|record| Published {
+        partition: PartitionIndex::new(record.partition),
+        offset: Offset::new(record.offset),
+        duplicate: false,
+    });
+    Ok(Committed {
+        duplicate: response.duplicate,
+        records: records.collect(),
+    })
+}
