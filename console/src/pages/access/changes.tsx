@@ -7,6 +7,10 @@ import { Notice } from '../../ui/Notice';
 
 export const ACTIONS = ['consume', 'publish', 'describe', 'create', 'alter', 'delete', 'own', 'use'];
 
+const RULE_ACTIONS = [...ACTIONS, 'all'];
+/** Begins the action of a rule that denies. */
+const DENY = 'deny-';
+
 const RIGHT: Right = { action: 'alter', resource: 'access' };
 
 export const grant: Change = {
@@ -24,7 +28,7 @@ export const grant: Change = {
       <SelectField
         label="Action"
         name="action"
-        options={[...ACTIONS, 'all'].map((action) => [action, action])}
+        options={[...RULE_ACTIONS, ...RULE_ACTIONS.map((action) => DENY + action)].map((one) => [one, one])}
         initial={ACTIONS[0]}
       />
       <Field
@@ -38,7 +42,7 @@ export const grant: Change = {
   async plan(form) {
     const rule = ['principal', 'action', 'resource'].map((field) => form.text(field)).join(' ');
     if (await exists(rule)) throw new Error('this rule exists already');
-    const { warnings } = await send(previewRules({ grant: [rule] }));
+    const { warnings, stops } = await send(previewRules({ grant: [rule] }));
     return {
       effect: (
         <>
@@ -48,6 +52,8 @@ export const grant: Change = {
           {rule.includes('*') && (
             <Notice tone="warning">The * also matches names that do not exist yet.</Notice>
           )}
+          {isDenial(rule) && <Notice tone="warning">It overrides all rules that allow this action.</Notice>}
+          {stops.map(stopNotice)}
           {warnings.map((warning) => (
             <Notice key={warning} tone="warning">
               {visible(warning)}
@@ -73,15 +79,17 @@ export function revocation(rule: string): Change {
       return {
         effect: (
           <>
-            <p>
-              Requests that only <code>{visible(rule)}</code> allows are refused from now on. This can include
-              your own.
-            </p>
-            {stops.map(({ kind, name, owner, reason }) => (
-              <Notice key={`${kind} ${name}`} tone="warning">
-                {visible(`The ${kind} ${name} will stop, because it belongs to ${owner} and ${reason}.`)}
-              </Notice>
-            ))}
+            {isDenial(rule) ? (
+              <p>
+                Requests that <code>{visible(rule)}</code> denies can be allowed by other rules from now on.
+              </p>
+            ) : (
+              <p>
+                Requests that only <code>{visible(rule)}</code> allows are refused from now on. This can
+                include your own.
+              </p>
+            )}
+            {stops.map(stopNotice)}
           </>
         ),
         call: changeRules({ revoke: [rule] }),
@@ -89,6 +97,18 @@ export function revocation(rule: string): Change {
       };
     },
   };
+}
+
+function isDenial(rule: string): boolean {
+  return rule.includes(` ${DENY}`);
+}
+
+function stopNotice({ kind, name, owner, reason }: Record<'kind' | 'name' | 'owner' | 'reason', string>) {
+  return (
+    <Notice key={`${kind} ${name}`} tone="warning">
+      {visible(`The ${kind} ${name} will stop, because it belongs to ${owner} and ${reason}.`)}
+    </Notice>
+  );
 }
 
 async function exists(rule: string): Promise<boolean> {

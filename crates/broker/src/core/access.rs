@@ -87,9 +87,16 @@ impl Node {
         if internal_access::refusal(self, caller, action, resource).is_some() {
             return false;
         }
-        self.may_everything(caller)
-            || (self.missing_scope(caller, action).is_none()
-                && self.state().access_rules().allows(caller, action, resource))
+        if self.may_everything(caller) {
+            return true;
+        }
+        let state = self.state();
+        let rules = state.access_rules();
+        // A denial also overrides the rights that follow from others.
+        if rules.denial(caller, action, resource).is_some() {
+            return false;
+        }
+        (self.missing_scope(caller, action).is_none() && rules.allows(caller, action, resource))
             || self.owned_service(caller, action, resource).is_some()
             || internal_access::is_shown_with_cluster(self, caller, action, resource)
             || self.is_shown_as_job(caller, action, resource)
@@ -145,6 +152,9 @@ impl Node {
     ) -> String {
         if let Some(reason) = internal_access::refusal(self, caller, action, resource) {
             return reason.to_owned();
+        }
+        if let Some(rule) = self.state().access_rules().denial(caller, action, resource) {
+            return format!("the rule `{rule}` denies it");
         }
         match self.missing_scope(caller, action) {
             Some(scope) => format!("its token does not have the scope {scope}"),

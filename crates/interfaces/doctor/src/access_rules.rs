@@ -21,7 +21,10 @@ struct Rule<'a> {
 }
 
 pub(crate) fn examine(findings: &mut Findings, rules: &[String], has_services: bool) {
-    let rules: Vec<_> = rules.iter().filter_map(|text| Rule::parse(text)).collect();
+    let rules = rules.iter().filter_map(|text| Rule::parse(text));
+    let rules: Vec<_> = rules
+        .filter(|rule| !rule.action.starts_with("deny-"))
+        .collect();
     let refused = rules.iter().filter(|rule| rule.is_refused());
     if let Some(listed) = first_of(refused) {
         let problem = format!(

@@ -102,6 +102,9 @@ impl AccessService {
                 None,
                 "it is an administrator in the nodes' configuration".to_owned(),
             ),
+            (_, Explanation::Forbidden(_)) => {
+                (None, self.node.denial_reason(&principal, action, resource))
+            }
             (_, Explanation::Allowed(rule)) if allowed => {
                 (Some(rule.to_string()), "a rule allows it".to_owned())
             }

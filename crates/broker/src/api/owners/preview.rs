@@ -48,11 +48,7 @@ impl AccessChange {
                     .as_ref()
                     .and_then(|key| state.access_keys().named(key));
                 is_stored.map(|_| "that key is deleted".to_owned())
-            } else if self
-                .revoke
-                .iter()
-                .any(|rule| rule.principal().matches(&owner))
-            {
+            } else if self.may_restrict(&owner) {
                 lost_right(node, &state, id, work, &owner, &rules)
             } else {
                 None
@@ -65,6 +61,13 @@ impl AccessChange {
             }));
         }
         preview
+    }
+
+    fn may_restrict(&self, owner: &Principal) -> bool {
+        let denials = self.grant.iter().filter(|rule| rule.is_denial());
+        denials
+            .chain(&self.revoke)
+            .any(|rule| rule.applies_to(owner))
     }
 
     /// Such a rule is valid, because the secret can be added later.

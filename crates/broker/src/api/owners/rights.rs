@@ -53,7 +53,16 @@ impl<'a> Rights<'a> {
     /// Whether the work runs as far as this need goes. Work without a stored owner needs only what earlier releases have checked.
     pub(super) fn let_run(self, work: &Work, need: &Need) -> bool {
         let is_excused = || !matches!(need, Need::Source(_)) || self.cover_by_wildcard(need);
-        self.cover(need) || (work.owner.is_none() && is_excused())
+        self.cover(need) || (work.owner.is_none() && !self.are_denied(need) && is_excused())
+    }
+
+    /// Whether a rule denies the need.
+    pub(super) fn are_denied(self, need: &Need) -> bool {
+        let state = self.node.state();
+        let rules = self.revised.unwrap_or_else(|| state.access_rules());
+        need.access().is_some_and(|(action, resource)| {
+            rules.denial(self.principal, action, resource).is_some()
+        })
     }
 
     /// In earlier releases, wildcards matched internal topics. This keeps those that a rule can still name.
@@ -65,10 +74,14 @@ impl<'a> Rights<'a> {
         let rules = self.revised.unwrap_or_else(|| state.access_rules());
         let used = InternalUse::of(topic);
         matches!(used, Some(InternalUse::AuditLog | InternalUse::Service(_)))
+            && !self.are_denied(need)
             && rules.iter().any(|rule| {
-                rule.action().covers(AccessAction::Consume)
+                !rule.is_denial()
+                    && rule.action().covers(AccessAction::Consume)
                     && rule.principal().matches(self.principal)
-                    && rule.resource().spells_topic(topic, self.principal)
+                    && rule
+                        .resource()
+                        .spells(Resource::Topic(topic), self.principal)
             })
     }
 
@@ -99,7 +112,8 @@ impl<'a> Rights<'a> {
                 |service| rules.allows(principal, AccessAction::Own, Resource::Service(service));
             node.may_everything(principal)
                 || rules.allows(principal, action, resource)
-                || service.is_some_and(owns)
+                || (service.is_some_and(owns)
+                    && rules.denial(principal, action, resource).is_none())
         };
         node.may(principal, action, resource) && self.revised.is_none_or(remains)
     }

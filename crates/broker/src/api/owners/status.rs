@@ -61,13 +61,19 @@ pub(crate) fn owner_message(
     } else {
         let stopping = missing.iter().find(|need| !rights.let_run(work, need));
         stopping.map(|need| {
+            let remedy = if rights.are_denied(need) {
+                "revoke the rule that denies it"
+            } else {
+                "grant that"
+            };
             refusal(
                 id,
-                &format!("its owner {owner} is not allowed to {need}: grant that"),
+                &format!("its owner {owner} is not allowed to {need}: {remedy}"),
             )
         })
     };
-    let rules = missing.iter().filter_map(Need::rule);
+    let grantable = missing.iter().filter(|need| !rights.are_denied(need));
+    let rules = grantable.filter_map(Need::rule);
     message.missing_rules = rules.map(|rule| format!("{owner} {rule}")).collect();
     if for_node {
         let secrets = covered.into_iter().filter(|_| !has_lost_key);

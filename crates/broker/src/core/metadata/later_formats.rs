@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_config::{KafkaSetting, SubscriptionSettings, TopicConfig, TopicProfile};
 use flotilla_protocol::ApiError;
-use flotilla_state::access::ResourceKind;
+use flotilla_state::access::{AccessRule, ResourceKind};
 use flotilla_state::metadata::{FormatLevel, MetadataCommand, Topic, WorkCommand, WorkKind};
 use flotilla_types::ErrorCode;
 use tokio::time::timeout;
@@ -124,6 +124,9 @@ impl Node {
             self.require_owners("rules for connectors, secrets and transactions")
                 .await?;
         }
+        if has_denials(command) {
+            self.require_owners("rules that deny").await?;
+        }
         if let Some(key) = later_subscription_key(command) {
             let feature = format!("{key} of subscriptions");
             let required = self.require_level(PUSH_OPTIONS_LEVEL, &feature).await;
@@ -157,6 +160,11 @@ fn has_rules_for_owners(command: &MetadataCommand) -> bool {
             ResourceKind::Connector | ResourceKind::Secret | ResourceKind::Transaction
         )
     })
+}
+
+fn has_denials(command: &MetadataCommand) -> bool {
+    matches!(command, MetadataCommand::ChangeAccess { grant, revoke }
+        if grant.iter().chain(revoke).any(AccessRule::is_denial))
 }
 
 /// Earlier releases cannot read a subscription with such a key.

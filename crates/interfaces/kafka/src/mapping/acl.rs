@@ -14,7 +14,11 @@ const CLUSTER_NAME: &str = "kafka-cluster";
 const MATCH: i8 = 2;
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
+/// Permissions.
+const DENY: i8 = 2;
 const ALLOW: i8 = 3;
+/// Begins the action of a rule that denies.
+const DENIAL_PREFIX: &str = "deny-";
 const ACTIONS: [(i8, &str); 7] = [
     (2, "all"),
     (3, "consume"),
@@ -42,6 +46,10 @@ impl Acl {
     pub(crate) fn from_rule(rule: &str) -> Option<Self> {
         let mut words = rule.split(' ');
         let (principal, action, resource) = (words.next()?, words.next()?, words.next()?);
+        let (permission, action) = match action.strip_prefix(DENIAL_PREFIX) {
+            Some(denied) => (DENY, denied),
+            None => (ALLOW, action),
+        };
         let (resource_type, name) = match resource.split_once(':') {
             Some(("topic", name)) => (TOPIC, name.to_owned()),
             Some(("group", name)) => (GROUP, unescape(name)),
@@ -57,15 +65,17 @@ impl Acl {
             principal: Some(user_of(principal)),
             host: Some("*".to_owned()),
             operation: ACTIONS.iter().find(|(_, ours)| *ours == action)?.0,
-            permission: ALLOW,
+            permission,
         })
     }
 
     /// The error says what to change.
     pub(crate) fn to_rule(&self) -> Result<String, &'static str> {
-        if self.permission != ALLOW {
-            return Err("access rules only allow: everything else is denied");
-        }
+        let effect = match self.permission {
+            ALLOW => "",
+            DENY => DENIAL_PREFIX,
+            _ => return Err("the permission must be Allow or Deny"),
+        };
         if self.host.as_deref() != Some("*") {
             return Err("access rules apply to all hosts: leave out the host");
         }
@@ -73,6 +83,7 @@ impl Acl {
         let principal = principal.ok_or("the principal must begin with User:")?;
         let action = ACTIONS.iter().find(|(theirs, _)| *theirs == self.operation);
         let (_, action) = action.ok_or("the operation must be All, Read, Write, Create, Delete, Alter or Describe; the last two include the settings")?;
+        let action = format!("{effect}{action}");
         let name = self.name.as_deref().unwrap_or_default();
         let is_plain = !name.is_empty() && escape(name) == name;
         let pattern = match self.pattern_type {
@@ -146,6 +157,7 @@ mod tests {
             "token:shop all group:shop_3Abilling.escaped",
             "key:billing publish transaction:billing-*",
             "* describe topic:*",
+            "* deny-publish topic:orders",
             "anonymous describe cluster",
         ] {
             assert_eq!(Acl::from_rule(rule).unwrap().to_rule().unwrap(), rule);
@@ -155,7 +167,7 @@ mod tests {
     #[test]
     fn no_rule_allows_more_than_its_acl() {
         let changes: [fn(&mut Acl); 5] = [
-            |acl| acl.permission = 2,
+            |acl| acl.permission = ANY,
             |acl| acl.host = Some("192.0.2.1".to_owned()),
             |acl| acl.name = Some("ord*".to_owned()),
             |acl| (acl.name, acl.pattern_type) = (None, PREFIXED),

@@ -12,6 +12,8 @@ pub enum Explanation<'a> {
     Node,
     /// This rule allows the action. Other rules may allow it, too.
     Allowed(&'a AccessRule),
+    /// This rule denies the action, whatever other rules allow.
+    Forbidden(&'a AccessRule),
     /// No rule allows the action. `nearest` contains the rules that differ in one word only, the best match first.
     /// It may be empty.
     Denied { nearest: Vec<NearRule<'a>> },
@@ -37,7 +39,7 @@ impl Explanation<'_> {
     pub fn is_allowed(&self) -> bool {
         match self {
             Self::Node | Self::Allowed(_) => true,
-            Self::Denied { .. } => false,
+            Self::Forbidden(_) | Self::Denied { .. } => false,
         }
     }
 }
@@ -53,6 +55,9 @@ impl AccessRules {
     ) -> Explanation<'_> {
         if principal.kind() == PrincipalKind::Node {
             return Explanation::Node;
+        }
+        if let Some(rule) = self.denial(principal, action, resource) {
+            return Explanation::Forbidden(rule);
         }
         let mut rules = self.iter();
         if let Some(rule) = rules.find(|rule| rule.allows(principal, action, resource)) {
@@ -78,7 +83,7 @@ fn miss_of(
     resource: Resource<'_>,
 ) -> Option<Miss> {
     let kind = resource.kind();
-    if rule.resource().kind() != kind || !kind.takes(action) {
+    if rule.is_denial() || rule.resource().kind() != kind || !kind.takes(action) {
         return None;
     }
     let fits = (

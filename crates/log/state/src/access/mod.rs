@@ -1,7 +1,7 @@
 //! Authorization: the access rules and API keys of a cluster, as stored by the metadata group.
 //!
-//! Nothing is allowed without a rule, and rules only allow. An additional rule therefore never removes a
-//! permission, and the order of rules does not matter.
+//! Nothing is allowed without a rule. A rule that denies overrides all that allow, so the order of rules does not
+//! matter.
 //!
 //! This module is independent of the method of authentication: it receives a
 //! [`Principal`](flotilla_types::Principal). It contains only the hash of a key, and no text for users shows the

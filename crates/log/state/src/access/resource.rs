@@ -258,10 +258,10 @@ impl ResourcePattern {
         self.kind == ResourceKind::Topic && self.name.as_ref().is_some_and(matches)
     }
 
-    /// Whether the pattern would match this topic if wildcards matched internal names.
-    pub fn spells_topic(&self, topic: &str, principal: &Principal) -> bool {
-        let matches = |name: &NamePattern| name.matches(topic, principal);
-        self.kind == ResourceKind::Topic && self.name.as_ref().is_some_and(matches)
+    /// Whether the pattern would match this resource if wildcards matched internal names.
+    pub fn spells(&self, resource: Resource<'_>, principal: &Principal) -> bool {
+        let matches = |name: &NamePattern| name.matches(resource.name(), principal);
+        self.kind == resource.kind() && self.name.as_ref().is_none_or(matches)
     }
 
     /// Whether the pattern matches this resource for this principal.

@@ -4,14 +4,21 @@ use std::fmt;
 
 use flotilla_types::Principal;
 
+use super::principal_pattern::Subject;
 use super::{AccessAction, AccessRuleError, PrincipalPattern, Resource, ResourcePattern};
 use crate::limits::ACCESS_RULE_BYTES_MAX;
 
-/// An access rule: allows principals an action on resources. Its text consists of these three words, and rules are
+/// Begins the action of a rule that denies. Earlier releases know no such action, so they cannot take the rule for one
+/// that allows.
+const DENY: &str = "deny-";
+
+/// An access rule: allows or denies principals an action on resources. Its text consists of these three words, and rules are
 /// stored as text. Future releases must therefore accept every rule that was ever valid.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccessRule {
     principal: PrincipalPattern,
+    /// From format level 2 on.
+    is_denial: bool,
     action: AccessAction,
     resource: ResourcePattern,
 }
@@ -28,6 +35,7 @@ impl AccessRule {
         }
         let rule = Self {
             principal,
+            is_denial: false,
             action,
             resource,
         };
@@ -43,10 +51,26 @@ impl AccessRule {
             return Err(AccessRuleError::Words);
         };
         let principal = PrincipalPattern::parse(principal)?;
-        let action = AccessAction::parse(action).ok_or_else(|| AccessRuleError::UnknownAction {
+        let denied = action.strip_prefix(DENY);
+        let known = AccessAction::parse(denied.unwrap_or(action));
+        let action = known.ok_or_else(|| AccessRuleError::UnknownAction {
             found: action.to_owned(),
         })?;
-        Self::new(principal, action, ResourcePattern::parse(resource)?)
+        Ok(Self {
+            is_denial: denied.is_some(),
+            ..Self::new(principal, action, ResourcePattern::parse(resource)?)?
+        })
+    }
+
+    /// Whether the rule denies its action.
+    pub fn is_denial(&self) -> bool {
+        self.is_denial
+    }
+
+    /// Whether the rule is about this principal. A denial for `*` includes anonymous callers: otherwise a caller could
+    /// evade it by leaving out its credentials.
+    pub fn applies_to(&self, principal: &Principal) -> bool {
+        self.principal.matches(principal) || (self.is_denial && self.principal.0 == Subject::Proven)
     }
 
     pub fn principal(&self) -> &PrincipalPattern {
@@ -68,10 +92,37 @@ impl AccessRule {
         action: AccessAction,
         resource: Resource<'_>,
     ) -> bool {
-        resource.kind().takes(action)
+        !self.is_denial
+            && resource.kind().takes(action)
             && self.action.covers(action)
             && self.principal.matches(principal)
             && self.resource.matches(resource, principal)
+    }
+
+    /// Whether this rule denies the action. It denies only the action that it names, and its wildcards also match
+    /// internal names.
+    pub fn denies(
+        &self,
+        principal: &Principal,
+        action: AccessAction,
+        resource: Resource<'_>,
+    ) -> bool {
+        self.is_denial
+            && (self.action == action || self.action == AccessAction::All)
+            && self.applies_to(principal)
+            && (self.resource.spells(resource, principal)
+                || self.spells_unescaped(resource, principal))
+    }
+
+    /// An id of a Kafka client with other characters is stored in an escaped form, in which `_` is escaped, too. Such a
+    /// character must not take the id out of a denied prefix.
+    fn spells_unescaped(&self, resource: Resource<'_>, principal: &Principal) -> bool {
+        let (Resource::Group(id) | Resource::Transaction(id)) = resource else {
+            return false;
+        };
+        let id = id.replace("_5F", "_");
+        self.resource
+            .spells(Resource::new(resource.kind(), &id), principal)
     }
 }
 
@@ -84,7 +135,12 @@ fn refuse_long(text: &str) -> Result<(), AccessRuleError> {
 
 impl fmt::Display for AccessRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {}", self.principal, self.action, self.resource)
+        let effect = if self.is_denial { DENY } else { "" };
+        write!(
+            f,
+            "{} {effect}{} {}",
+            self.principal, self.action, self.resource
+        )
     }
 }
 

@@ -13,8 +13,10 @@ use super::{AccessAction, AccessRule, Resource, ResourceKind};
 #[derive(Clone, Default)]
 pub struct AccessRules {
     rules: BTreeSet<Arc<AccessRule>>,
-    /// Derived from `rules`.
+    /// Derived from the `rules` that allow.
     index: Index,
+    /// Derived from the `rules` that deny. `None` if there are none, so that their check costs nothing.
+    denials: Option<Index>,
 }
 
 /// The rules by principal. A request checks only the rules that may apply to its principal.
@@ -53,7 +55,7 @@ impl AccessRules {
         self.rules.contains(rule)
     }
 
-    /// Whether a rule allows the action. Nodes of the cluster have full access.
+    /// Whether a rule allows the action, and none denies it. Nodes of the cluster have full access.
     pub fn allows(
         &self,
         principal: &Principal,
@@ -67,9 +69,31 @@ impl AccessRules {
         self.index
             .about(principal)
             .any(|granted| granted.about(resource).any(allows))
+            && self.denial(principal, action, resource).is_none()
     }
 
-    /// Whether a rule allows the action on any topic whose name begins with `prefix`. The topic need not exist.
+    /// A rule that denies the action. No rule applies to nodes.
+    pub fn denial(
+        &self,
+        principal: &Principal,
+        action: AccessAction,
+        resource: Resource<'_>,
+    ) -> Option<&AccessRule> {
+        let denials = self.denials.as_ref()?;
+        if principal.kind() == PrincipalKind::Node {
+            return None;
+        }
+        for denied in denials.about(principal) {
+            let mut rules = denied.about(resource);
+            if let Some(rule) = rules.find(|rule| rule.denies(principal, action, resource)) {
+                return Some(rule);
+            }
+        }
+        None
+    }
+
+    /// Whether a rule allows the action on any topic whose name begins with `prefix`. The topic need not exist. Denials
+    /// are not considered: each topic must still be checked when it is used.
     pub fn allows_topic_with_prefix(
         &self,
         principal: &Principal,
@@ -94,7 +118,7 @@ impl AccessRules {
         self.allows(principal, AccessAction::Describe, resource)
     }
 
-    /// Whether any rule applies to the principal.
+    /// Whether any rule that allows applies to the principal.
     pub fn mention(&self, principal: &Principal) -> bool {
         let mut granted = self.index.about(principal);
         granted.any(|granted| !granted.literal.is_empty() || !granted.open.is_empty())
@@ -105,7 +129,7 @@ impl AccessRules {
         let rule = Arc::new(rule);
         let is_new = self.rules.insert(rule.clone());
         if is_new {
-            self.index.insert(rule);
+            self.add_to_index(rule);
         }
         is_new
     }
@@ -119,11 +143,25 @@ impl AccessRules {
         let revoked = before - self.rules.len();
         if revoked > 0 {
             self.index = Index::default();
-            for rule in &self.rules {
-                self.index.insert(rule.clone());
+            self.denials = None;
+            let remaining: Vec<_> = self.rules.iter().cloned().collect();
+            for rule in remaining {
+                self.add_to_index(rule);
             }
         }
         revoked
+    }
+
+    fn add_to_index(&mut self, rule: Arc<AccessRule>) {
+        if !rule.is_denial() {
+            self.index.insert(rule);
+            return;
+        }
+        let denials = self.denials.get_or_insert_default();
+        if rule.principal().0 == Subject::Proven {
+            denials.anonymous.insert(rule.clone());
+        }
+        denials.insert(rule);
     }
 }
 

@@ -259,3 +259,55 @@ fn wildcards_and_templates_do_not_reach_internal_names() {
         assert_eq!(is_allowed, expected, "{resource} for {asked}");
     }
 }
+
+#[test]
+fn a_denial_overrides_every_rule_that_allows() {
+    let denial = "key:a deny-publish topic:pay*";
+    let mut rules = rules(&["key:a all topic:payments", "* all topic:*", denial]);
+    let (a, b) = (subject("key:a"), subject("key:b"));
+    assert!(!allows(&rules, &a, "publish topic:payments"));
+    assert!(allows(&rules, &a, "consume topic:payments"));
+    assert!(allows(&rules, &a, "describe topic:payments"));
+    assert!(allows(&rules, &a, "publish topic:orders"));
+    assert!(allows(&rules, &b, "publish topic:payments"));
+
+    let rule = AccessRule::parse(denial).unwrap();
+    assert_eq!(rule.to_string(), denial);
+    let explained = rules.explain(&a, action("publish"), Resource::Topic("payments"));
+    assert_eq!(explained, Explanation::Forbidden(&rule));
+    assert_eq!(rules.revoke([&rule]), 1);
+    assert!(allows(&rules, &a, "publish topic:payments"));
+}
+
+#[test]
+fn a_denial_allows_nothing() {
+    let (rules, a) = (rules(&["key:a deny-publish topic:a"]), subject("key:a"));
+    assert!(!allows(&rules, &a, "describe topic:a"));
+    assert!(!rules.mention(&a));
+    assert!(!rules.allows_topic_with_prefix(&a, action("publish"), "a"));
+}
+
+#[test]
+fn wildcards_of_a_denial_include_anonymous_callers_and_internal_names() {
+    let rules = rules(&[
+        "anonymous all topic:a",
+        "key:a consume topic:_flotilla.inbox.a",
+        "* deny-all topic:*",
+    ]);
+    assert!(!allows(&rules, &Principal::anonymous(), "describe topic:a"));
+    assert!(!allows(
+        &rules,
+        &subject("key:a"),
+        "consume topic:_flotilla.inbox.a"
+    ));
+}
+
+#[test]
+fn a_denied_prefix_applies_to_escaped_ids() {
+    let rules = rules(&["key:a all group:*", "key:a deny-all group:pay_*"]);
+    assert!(!allows(
+        &rules,
+        &subject("key:a"),
+        "consume group:pay_5Fa_3Ab.escaped"
+    ));
+}

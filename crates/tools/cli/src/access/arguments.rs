@@ -21,6 +21,20 @@ pub enum AclCommand {
     #[command(after_help = "Example: flotilla acl grant 'token:*' publish \
                             'topic:integrations.{claim:client_id}.data'")]
     Grant(RuleArgs),
+    /// Add access rules that deny, whatever other rules allow
+    ///
+    /// They are listed and revoked with actions such as `deny-publish`. They do not apply to administrators. The command
+    /// first names the subscriptions and connectors that will stop. If there are any, it asks for confirmation on a terminal.
+    #[command(after_help = "Example: flotilla acl deny key:shop publish,delete topic:shop.ledger")]
+    Deny {
+        #[command(flatten)]
+        rule: RuleArgs,
+        /// Only show which subscriptions and connectors would stop
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        confirmation: Confirmation,
+    },
     /// Remove access rules
     ///
     /// The command first names the subscriptions and connectors that will stop. If there are any, it asks for confirmation
@@ -44,7 +58,7 @@ pub enum AclCommand {
 pub struct RuleArgs {
     /// Principal, for example token:weather
     pub principal: String,
-    /// Allowed actions, separated by commas, for example publish,consume
+    /// Actions, separated by commas, for example publish,consume
     #[arg(value_delimiter = ',', required = true)]
     pub actions: Vec<String>,
     /// Resource, for example topic:orders

@@ -1,4 +1,4 @@
-//! `acl`: list, grant, revoke, test. `auth`: explain. `key`: create, list, delete, generate.
+//! `acl`: list, grant, deny, revoke, test. `auth`: explain. `key`: create, list, delete, generate.
 
 mod arguments;
 mod owners;
@@ -35,42 +35,46 @@ pub(crate) async fn run_acl(
         ..
     } = context;
     let admin = global.admin().await?;
-    match command {
+    let mut wanted = AccessChange::default();
+    let (dry_run, confirmation, question) = match command {
         AclCommand::List => {
             let rules = admin.list_access_rules().await;
             let rules = rules.map_err(CommandError::cluster("list the access rules"))?;
             render::rules(&rules, global.output, output)?;
-            Ok(Exit::Done)
+            return Ok(Exit::Done);
         }
+        AclCommand::Test(args) => return test(&admin, args, global.output, output).await,
         AclCommand::Grant(rule) => {
-            let mut wanted = AccessChange::default();
-            wanted.grant = texts(&rule);
+            wanted.grant = texts(&rule, "");
             let preview = owners::warn(&admin, wanted.clone(), output).await;
-            change(&admin, wanted, preview, global.output, output).await
+            return change(&admin, wanted, preview, global.output, output).await;
+        }
+        AclCommand::Deny {
+            rule,
+            dry_run,
+            confirmation,
+        } => {
+            wanted.grant = texts(&rule, "deny-");
+            (dry_run, confirmation, "Deny anyway? (y/n)")
         }
         AclCommand::Revoke {
             rule,
             dry_run,
             confirmation,
         } => {
-            let mut wanted = AccessChange::default();
-            wanted.revoke = texts(&rule);
-            if dry_run {
-                return owners::dry_run(&admin, wanted, global.output, output).await;
-            }
-            let preview = owners::warn(&admin, wanted.clone(), output).await;
-            let prompt = Prompt::new(user.as_deref_mut(), output);
-            if !preview.stops.is_empty()
-                && !confirmation
-                    .is_given("Revoke anyway? (y/n)", prompt)
-                    .await?
-            {
-                return Ok(Exit::Failed);
-            }
-            change(&admin, wanted, preview, global.output, output).await
+            wanted.revoke = texts(&rule, "");
+            (dry_run, confirmation, "Revoke anyway? (y/n)")
         }
-        AclCommand::Test(args) => test(&admin, args, global.output, output).await,
+    };
+    if dry_run {
+        return owners::dry_run(&admin, wanted, global.output, output).await;
     }
+    let preview = owners::warn(&admin, wanted.clone(), output).await;
+    let prompt = Prompt::new(user.as_deref_mut(), output);
+    if !preview.stops.is_empty() && !confirmation.is_given(question, prompt).await? {
+        return Ok(Exit::Failed);
+    }
+    change(&admin, wanted, preview, global.output, output).await
 }
 
 pub(crate) async fn run_auth(
@@ -149,8 +153,8 @@ pub(crate) async fn run_keys(
     Ok(Exit::Done)
 }
 
-/// One rule for each action.
-fn texts(rule: &RuleArgs) -> Vec<String> {
+/// One rule for each action, which gets this prefix.
+fn texts(rule: &RuleArgs, prefix: &str) -> Vec<String> {
     let RuleArgs {
         principal,
         actions,
@@ -158,7 +162,7 @@ fn texts(rule: &RuleArgs) -> Vec<String> {
     } = rule;
     let actions = actions.iter();
     actions
-        .map(|action| format!("{principal} {action} {resource}"))
+        .map(|action| format!("{principal} {prefix}{action} {resource}"))
         .collect()
 }
 
