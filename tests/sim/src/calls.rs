@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use flotilla_batch::RecordBatch;
+use flotilla_checker::history::{CommittedRecords, Offset as At};
 use flotilla_raft::{
-    AppendChain, AppendError, Coordinator, Partition, ProposeError, RaftNode, ReadError, Submitted,
+    AppendChain, AppendError, AppendTerms, Ends, Isolation, Coordinator, Partition, ProposeError, RaftNode, ReadError, Submitted,
 };
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
 use flotilla_state::metadata::{MetadataCommand, MetadataRejection};
 use flotilla_state::partition::{IdentifiedRecord, KnownRecord, Rejection};
+use flotilla_state::transaction::{Marker, TransactionNumber};
 use flotilla_types::{
     FencingToken, FoundingId, JobName, NodeId, Offset, ProducerEpoch, RaftGroupId, Timestamp,
     TopicId,
@@ -17,7 +20,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use crate::network::{Host, Network};
-use crate::record::VALUE_HEADER;
+use crate::record::{VALUE_HEADER, seen};
 
 const READ_BYTES: usize = 32 << 10;
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,6 +37,10 @@ pub(crate) enum Request {
         offset: Offset,
         of_leader: bool,
     },
+    AppendOnTerms(RaftGroupId, RecordBatch, Terms),
+    /// Any replica can respond.
+    ReadCommitted(RaftGroupId, Offset),
+    Mark(RaftGroupId, Marker),
     Tail(RaftGroupId),
     Fence {
         group: RaftGroupId,
@@ -49,6 +56,13 @@ pub(crate) enum Request {
     Metadata(Option<FoundingId>, MetadataRequest),
 }
 
+#[derive(Clone, Copy)]
+pub(crate) enum Terms {
+    /// Without a number, the batch belongs to the open transaction of its producer.
+    Transaction(Option<TransactionNumber>),
+    EndsAt(Offset),
+}
+
 /// A request for the leader of the metadata group.
 #[derive(Clone)]
 pub(crate) enum MetadataRequest {
@@ -62,6 +76,8 @@ pub(crate) enum Response {
     Pipelined(Vec<Response>),
     Known(Vec<KnownRecord>),
     Read(Read),
+    Committed(CommittedRecords),
+    Marked,
     Tail(Offset),
     Fenced(ProducerEpoch),
     Coordinated(Box<CoordinatorOutcome>),
@@ -139,7 +155,7 @@ pub(crate) async fn handle(node: &RaftNode, request: Request, now: Timestamp) ->
             Err(response) => response,
         },
         Request::Append(group, batch) => match partition(node, group) {
-            Ok(partition) => append(&partition, &batch, now).await,
+            Ok(partition) => append(&partition, &batch, None, now).await,
             Err(response) => response,
         },
         Request::AppendPipelined(group, batches, gap) => match partition(node, group) {
@@ -156,6 +172,21 @@ pub(crate) async fn handle(node: &RaftNode, request: Request, now: Timestamp) ->
             of_leader,
         } => match partition(node, group) {
             Ok(partition) => read(&partition, offset, of_leader).await,
+            Err(response) => response,
+        },
+        Request::AppendOnTerms(group, batch, terms) => match partition(node, group) {
+            Ok(partition) => append(&partition, &batch, Some(terms), now).await,
+            Err(response) => response,
+        },
+        Request::ReadCommitted(group, offset) => match partition(node, group) {
+            Ok(partition) => match read_committed(&partition, offset).await {
+                Ok(found) => Response::Committed(found),
+                Err(error) => refused(error.to_string()),
+            },
+            Err(response) => response,
+        },
+        Request::Mark(group, marker) => match partition(node, group) {
+            Ok(partition) => mark(&partition, marker, now).await,
             Err(response) => response,
         },
         Request::Tail(group) => match partition(node, group) {
@@ -192,8 +223,14 @@ fn coordinator(node: &RaftNode) -> Result<Coordinator, Response> {
     found.ok_or_else(|| refused("the coordinator is not served here"))
 }
 
-async fn append(partition: &Partition, batch: &RecordBatch, now: Timestamp) -> Response {
-    let outcome = match partition.submit(batch, now).await {
+async fn append(partition: &Partition, batch: &RecordBatch, terms: Option<Terms>, now: Timestamp) -> Response {
+    let usual = AppendTerms::default();
+    let terms = match terms {
+        Some(Terms::Transaction(transaction)) => AppendTerms { transaction, ..usual },
+        Some(Terms::EndsAt(end)) => AppendTerms { expected_offset: Some(end), ..usual },
+        None => usual,
+    };
+    let outcome = match partition.submit_with(batch, terms, now).await {
         Ok(ticket) => ticket.wait().await,
         Err(error) => return of_append_error(&error),
     };
@@ -273,6 +310,16 @@ async fn fence(
     }
 }
 
+async fn mark(partition: &Partition, marker: Marker, now: Timestamp) -> Response {
+    if let Err(error) = partition.wait_settled().await {
+        return of_append_error(&error);
+    }
+    match partition.end_transaction(marker, now).await {
+        Ok(()) => Response::Marked,
+        Err(error) => of_append_error(&error),
+    }
+}
+
 async fn tail(partition: &Partition) -> Response {
     match partition.confirm_leading().await {
         Ok(()) => Response::Tail(partition.high_watermark()),
@@ -299,17 +346,46 @@ pub(crate) async fn read_from(partition: &Partition, offset: Offset) -> Result<R
     let log_start = partition.log_start(None).await?;
     let high_watermark = partition.high_watermark();
     let from = offset.max(log_start);
-    let mut records = Vec::new();
     if from >= high_watermark {
         return Ok(Read {
-            records,
+            records: Vec::new(),
             next: from.min(high_watermark),
             log_start,
             high_watermark,
         });
     }
     let read = partition.read(from, None, READ_BYTES, log_start).await?;
-    for bytes in read.batches {
+    Ok(Read {
+        records: records_from(from, read.batches),
+        next: read.next_offset,
+        log_start,
+        high_watermark,
+    })
+}
+
+/// As `read_from`, without the records of open and aborted transactions.
+pub(crate) async fn read_committed(partition: &Partition, offset: Offset) -> Result<CommittedRecords, ReadError> {
+    let log_start = partition.log_start(None).await?;
+    let ends = Ends::of(partition);
+    let from = offset.max(log_start);
+    let (mut next, mut batches) = (from, Vec::new());
+    if from < ends.stable {
+        let reading = Isolation::Committed.read(partition, (from, None), READ_BYTES, log_start);
+        let read = reading.await?;
+        (next, batches) = (read.next_offset, read.batches);
+    }
+    let records = records_from(from, batches).into_iter();
+    Ok(CommittedRecords {
+        start: At::new(from.get()),
+        next: At::new(next.get()),
+        end: At::new(ends.high_watermark.get()),
+        records: records.map(|(offset, value)| seen(offset, value.as_deref())).collect(),
+    })
+}
+
+fn records_from(from: Offset, batches: Vec<Bytes>) -> Vec<(Offset, Option<Vec<u8>>)> {
+    let mut records = Vec::new();
+    for bytes in batches {
         let Ok(batch) = RecordBatch::parse(bytes) else {
             records.push((from, None));
             continue;
@@ -325,12 +401,7 @@ pub(crate) async fn read_from(partition: &Partition, offset: Offset) -> Result<R
             }
         }
     }
-    Ok(Read {
-        records,
-        next: read.next_offset,
-        log_start,
-        high_watermark,
-    })
+    records
 }
 
 async fn coordinate(coordinator: &Coordinator, command: &CoordinatorCommand) -> Response {

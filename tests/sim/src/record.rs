@@ -102,6 +102,10 @@ impl Process {
         self.number
     }
 
+    pub(crate) fn now(&self) -> Nanos {
+        self.record.time.stamp()
+    }
+
     pub(crate) fn next_value(&mut self) -> RecordValue {
         self.values += 1;
         RecordValue::new(self.number, self.values)
@@ -122,6 +126,12 @@ impl Process {
 }
 
 impl<Q: Request> Pending<Q> {
+    pub(crate) fn amend(&mut self, change: impl FnOnce(&mut Q)) {
+        if let Some(draft) = &mut self.draft {
+            change(draft.request_mut());
+        }
+    }
+
     pub(crate) fn ok(mut self, response: Q::Answer) {
         self.end(|draft, at| draft.ok(at, response));
     }
@@ -169,6 +179,20 @@ pub(crate) fn batch(
     values: &[RecordValue],
     producer: Option<BatchProducer>,
 ) -> RecordBatch {
+    let built = filled(group, values).build(producer);
+    built.expect("invariant: the batches of a run are small and not empty")
+}
+
+pub(crate) fn transactional_batch(
+    group: RaftGroupId,
+    values: &[RecordValue],
+    producer: BatchProducer,
+) -> RecordBatch {
+    let built = filled(group, values).build_transactional(producer);
+    built.expect("invariant: the batches of a run are small and not empty")
+}
+
+fn filled(group: RaftGroupId, values: &[RecordValue]) -> BatchBuilder {
     let mut builder = BatchBuilder::new(Compression::None);
     for value in values {
         let mut text = format!("{value} ").into_bytes();
@@ -189,8 +213,7 @@ pub(crate) fn batch(
         };
         pushed.expect("invariant: the records of a run are small");
     }
-    let built = builder.build(producer);
-    built.expect("invariant: the batches of a run are small and not empty")
+    builder
 }
 
 /// Converts a record that was read for the history.

@@ -1,11 +1,12 @@
 //! Reads the state and the records of replicas directly, without the network.
 
-use flotilla_checker::history::{FinalRead, NodeNumber, Offset as At, StoredLog};
+use flotilla_checker::history::{CommittedRead, FinalRead, NodeNumber, Offset as At, StoredLog};
+use flotilla_raft::ReadError;
 use flotilla_types::{Offset, RaftGroupId};
 
-use crate::calls::read_from;
+use crate::calls::{read_committed, read_from};
 use crate::clients::named;
-use crate::node::{COORDINATOR, Node};
+use crate::node::{COORDINATOR, Node, PARTITIONS};
 use crate::record::{Process, seen};
 
 /// Adds all records of a replica to the history.
@@ -53,6 +54,41 @@ pub(crate) fn read_whole(harness: &Process, node: &Node, group: RaftGroupId) {
         Some(Err(reason)) => reading.failed(&reason),
         None => reading.failed("the node does not run"),
     }
+}
+
+/// Adds all records that transactions have committed in a replica to the history.
+pub(crate) fn read_all_committed(harness: &Process, node: &Node, group: RaftGroupId) {
+    let number = NodeNumber::new(u32::try_from(node.id.get()).unwrap_or(u32::MAX));
+    let reading = harness.begin(CommittedRead {
+        partition: named(group),
+        final_of: Some(number),
+    });
+    let partition = node.raft().and_then(|raft| raft.partition(group));
+    let Some(partition) = partition else {
+        return reading.failed("the replica is not there");
+    };
+    let stored = node.enter(async move {
+        let mut all = read_committed(&partition, Offset::ZERO).await?;
+        loop {
+            let read = read_committed(&partition, Offset::new(all.next.get())).await?;
+            if read.next <= all.next {
+                return Ok::<_, ReadError>(all);
+            }
+            all.next = read.next;
+            all.records.extend(read.records);
+        }
+    });
+    match stored {
+        Some(Ok(stored)) => reading.ok(stored),
+        Some(Err(error)) => reading.failed(&error.to_string()),
+        None => reading.failed("the node does not run"),
+    }
+}
+
+pub(crate) fn has_open_transactions(node: &Node) -> bool {
+    let partition = |group| node.raft()?.partition(group);
+    let mut partitions = PARTITIONS.into_iter().filter_map(partition);
+    partitions.any(|partition| !partition.open_transactions().is_empty())
 }
 
 /// Progress of a replica: its high watermark, or the last entry that a coordinator has applied since its start.

@@ -28,9 +28,7 @@ use crate::network::{Arrival, CLIENTS, Host, Network};
 use crate::node::{COMPACTED, COORDINATOR, End, Node, PARTITIONS, SHORT_LIVED};
 use crate::panics;
 use crate::record::Record;
-use crate::replicas::{
-    common, has_all_records, log_start, membership, progress, read_whole, standing,
-};
+use crate::replicas::{self, common, has_all_records, log_start, progress};
 use crate::scenario::Scenario;
 use crate::time::Time;
 use crate::trace::Trace;
@@ -38,6 +36,8 @@ use crate::trace::Trace;
 pub(crate) const NODES: u64 = 3;
 /// Maximum time until everything works again after the end of all faults. Milliseconds.
 const RECOVERY_TIMEOUT_MS: u64 = 40_000;
+/// Time after which a transaction that is still open on a replica hangs. Milliseconds.
+const MARKER_TIMEOUT_MS: u64 = 3_000;
 /// Interval between checks of the invariants. Milliseconds.
 const CHECK_INTERVAL_MS: u64 = 10;
 const BACKGROUND_CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -111,7 +111,7 @@ impl Run {
         let network = Network::new(rng.random(), time.clone(), trace.clone());
         let record = Record::new(time.clone());
         let drops_deletions = seed.is_multiple_of(2);
-        let has_metadata = scenario != Scenario::Crashes;
+        let has_metadata = scenario.loses_disks();
         let node = |id| {
             Node::new(
                 id,
@@ -209,7 +209,7 @@ impl Run {
         let (network, record) = (self.network.clone(), self.record.clone());
         self.field = ClientContext::new(network, record, NODES, topic, self.rng.random());
         let _guard = self.clients.enter();
-        clients::start(&self.field);
+        self.scenario.start_clients(&self.field);
     }
 
     /// Ends the clients at once. Their calls in progress enter the history without an outcome.
@@ -400,11 +400,16 @@ impl Run {
 
     fn recover_and_judge(&mut self) -> Report {
         let harness = self.record.process();
-        self.wait_until(Self::has_recovered);
+        // A marker has no offset, so a follower may lack it although it has all records.
+        let mut marker_wait_ms = 0..MARKER_TIMEOUT_MS;
+        self.wait_until(|run| {
+            let is_open = run.nodes.iter().any(replicas::has_open_transactions);
+            run.has_recovered() && (!is_open || marker_wait_ms.next().is_none())
+        });
         self.drop_clients();
         for group in PARTITIONS {
             for node in &self.nodes {
-                read_whole(&harness, node, group);
+                self.scenario.read_replica(&harness, node, group);
             }
         }
         self.compare_coordinators();
@@ -461,13 +466,13 @@ impl Run {
     fn describe(&self) -> String {
         let groups = PARTITIONS.into_iter().chain([COORDINATOR]);
         let states = groups.map(|group| {
-            let states = self.nodes.iter().map(|node| standing(node, group));
+            let states = self.nodes.iter().map(|node| replicas::standing(node, group));
             format!("group {group}: {}", states.collect::<Vec<_>>().join(" "))
         });
         let clients = self.clients.metrics().num_alive_tasks();
         let states = states.collect::<Vec<_>>().join("; ");
         let tails = self.tails.as_ref().map(|tails| tails.lock().clone());
-        let nodes: Vec<_> = self.nodes.iter().map(membership).collect();
+        let nodes: Vec<_> = self.nodes.iter().map(replicas::membership).collect();
         let nodes = nodes.join("; ");
         format!("{clients} clients wait; ends of logs {tails:?}; {nodes}; {states}")
     }

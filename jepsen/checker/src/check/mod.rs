@@ -2,9 +2,9 @@
 //! condition and its source.
 //!
 //! Three anomalies of Jepsen's Kafka workload have no check here. `int-send-skip` is always allowed: there may be
-//! records of other producers between the records of one batch. `precommitted-read` needs operations that both send
-//! and read, which only transactions do. `G0` needs them, too. For a log without transactions, `real-time-order`
-//! and `nonmonotonic-send` express the same condition.
+//! records of other producers between the records of one batch. `precommitted-read` is part of `uncommitted-read`.
+//! `G0` is allowed for transactions, whose records interleave. For a log without transactions, `real-time-order` and
+//! `nonmonotonic-send` express the same condition.
 
 mod capture;
 mod groups;
@@ -16,6 +16,7 @@ mod recovery;
 mod scheduled;
 mod subscriptions;
 mod topics;
+mod transactions;
 mod unmet;
 
 use crate::contract::Contract;
@@ -34,6 +35,7 @@ const CHECKERS: &[&dyn Checker] = &[
     &capture::captured_rows::CapturedRows,
     &capture::change_order::ChangeOrder,
     &groups::committed_offset::CommittedOffset,
+    &log::conditional_append::ConditionalAppend,
     &topics::created_topic::CreatedTopic,
     &order::cycle::Cycle,
     &topics::deleted_topic::DeletedTopic,
@@ -44,6 +46,7 @@ const CHECKERS: &[&dyn Checker] = &[
     &log::fresh_tail::FreshTail,
     &groups::group_coverage::GroupCoverage,
     &producers::guarded_write::GuardedWrite,
+    &transactions::hanging_transaction::HangingTransaction,
     &producers::idempotent_producer::IdempotentProducer,
     &log::inconsistent_offsets::InconsistentOffsets,
     &order::int_nonmonotonic_poll::IntNonmonotonicPoll,
@@ -53,6 +56,7 @@ const CHECKERS: &[&dyn Checker] = &[
     &log::invented_read::InventedRead,
     &capture::lost_change::LostChange,
     &subscriptions::lost_delivery::LostDelivery,
+    &transactions::lost_transaction::LostTransaction,
     &log::lost_write::LostWrite,
     &producers::message_id::MessageId,
     &log::newest_of_key::NewestOfKey,
@@ -61,6 +65,7 @@ const CHECKERS: &[&dyn Checker] = &[
     &groups::offset_commit_back::OffsetCommitBack,
     &groups::old_generation::OldGeneration,
     &order::poll_skip::PollSkip,
+    &transactions::read_agreement::ReadAgreement,
     &order::real_time_order::RealTimeOrder,
     &recovery::Recovery,
     &capture::repeated_change::RepeatedChange,
@@ -69,6 +74,9 @@ const CHECKERS: &[&dyn Checker] = &[
     &scheduled::scheduled_early::ScheduledEarly,
     &scheduled::scheduled_once::ScheduledOnce,
     &order::send_order::SendOrder,
+    &transactions::torn_transaction::TornTransaction,
+    &transactions::transaction_offsets::TransactionOffsets,
+    &transactions::uncommitted_read::UncommittedRead,
     &log::unseen::Unseen,
 ];
 

@@ -53,6 +53,15 @@ pub(super) fn coverage(view: &View<'_>) -> Coverage {
     coverage.scheduled = Lateness::of(delays_ms.collect());
     let captures = view.captures.values().filter_map(|capture| capture.result);
     coverage.captured_changes = captures.map(|result| result.events.len()).sum();
+    let transactions = view.transactions.all.iter();
+    for committed in transactions.filter(|one| one.outcome.ok().is_some()) {
+        coverage.acknowledged_records += committed.request.records.len();
+    }
+    for log in view.transactions.partitions.values() {
+        let all = log.reads.iter().map(|read| read.found.records.len());
+        let last = log.finals.iter().map(|(_, read, _)| read.found.records.len());
+        coverage.consumed_records += all.sum::<usize>() - last.sum::<usize>();
+    }
     coverage
 }
 
@@ -67,6 +76,7 @@ const fn changes_something(action: &Action) -> bool {
             | Action::DeleteTopic(_)
             | Action::Schedule(_)
             | Action::CancelScheduled(_)
+            | Action::Transaction(_)
     )
 }
 
@@ -80,6 +90,7 @@ pub(super) fn find(view: &View<'_>, coverage: &Coverage) -> Vec<Unmet> {
     unmet.extend(never_read(&remaining));
     unmet.extend(open_deliveries(view));
     unmet.extend(waiting_messages(view));
+    unmet.extend(unread_groups(view));
     let captures = view.captures.iter();
     let unread = captures.filter(|(_, capture)| capture.result.is_none());
     unmet.extend(unread.map(|(topic, _)| Unmet::NoFinalCapture((*topic).to_owned())));
@@ -95,7 +106,7 @@ pub(super) fn find(view: &View<'_>, coverage: &Coverage) -> Vec<Unmet> {
                 unmet.push(Unmet::UnknownOutcome);
             }
             Demand::Read if coverage.consumed_records == 0 => unmet.push(Unmet::Read),
-            Demand::FinalReads { replicas } => unmet.extend(final_reads(&remaining, *replicas)),
+            Demand::FinalReads { replicas } => unmet.extend(final_reads(view, &remaining, *replicas)),
             Demand::RecoveryWithin(_) => unmet.extend(recovery(view)),
             Demand::Fault(_)
             | Demand::AcknowledgedRecord
@@ -167,20 +178,36 @@ fn waiting_messages(view: &View<'_>) -> Vec<Unmet> {
     waiting.collect()
 }
 
-fn final_reads(partitions: &[&PartitionView<'_>], demanded: usize) -> Vec<Unmet> {
-    let mut unmet = Vec::new();
-    for partition in partitions.iter().filter(|p| !p.attempts.is_empty()) {
-        let nodes = partition.final_logs.iter().map(|found| found.node);
-        let replicas = nodes.collect::<BTreeSet<_>>().len();
-        if replicas < demanded {
-            unmet.push(Unmet::FinalReads {
-                partition: partition.name.clone(),
-                replicas,
-                demanded,
-            });
+fn unread_groups(view: &View<'_>) -> Vec<Unmet> {
+    let transactions = view.transactions.all.iter();
+    let offsets = transactions.filter_map(|one| one.request.offset.as_ref());
+    let mut groups: BTreeSet<_> = offsets.map(|sent| sent.group.as_str()).collect();
+    for read in &view.transactions.offset_reads {
+        if read.request.is_final {
+            groups.remove(read.request.group.as_str());
         }
     }
-    unmet
+    let unread = groups.into_iter();
+    unread.map(|group| Unmet::NoFinalOffset(group.to_owned())).collect()
+}
+
+fn final_reads(view: &View<'_>, partitions: &[&PartitionView<'_>], demanded: usize) -> Vec<Unmet> {
+    let mut read = Vec::new();
+    for partition in partitions.iter().filter(|p| !p.attempts.is_empty()) {
+        let nodes = partition.final_logs.iter().map(|found| found.node);
+        read.push((partition.name, nodes.collect::<BTreeSet<_>>().len()));
+    }
+    for (name, log) in &view.transactions.partitions {
+        let nodes = log.finals.iter().map(|(node, ..)| *node);
+        read.push((*name, nodes.collect::<BTreeSet<_>>().len()));
+    }
+    read.retain(|(_, replicas)| *replicas < demanded);
+    let unmet = read.into_iter().map(|(name, replicas)| Unmet::FinalReads {
+        partition: name.clone(),
+        replicas,
+        demanded,
+    });
+    unmet.collect()
 }
 
 fn recovery(view: &View<'_>) -> Vec<Unmet> {

@@ -9,7 +9,7 @@ use super::{
     Delivery, DeliveryOwner, DeliveryResult, Fetch, Fetched, FinalCapture, FinalDeliveries,
     FinalRead, FinalSchedule, GroupAssigned, GroupRevoked, JobAcquire, JobAcquired, JobRelease,
     ListTopics, Offset, OffsetCommit, Outcome, ProcessedRange, Produce, Produced, Schedule,
-    ScheduleResult, Scheduled, Seek, StoredLog, Subscribe, TailRead, TopicPartition,
+    ScheduleResult, Scheduled, Seek, StoredLog, Subscribe, TailRead, TopicPartition, Transaction, CommittedRead, CommittedRecords, GroupOffsetRead,
 };
 
 /// The kind of an operation. A call takes time and has an outcome. An event has neither.
@@ -36,6 +36,9 @@ pub enum Action {
     CancelScheduled(Call<CancelScheduled, ()>),
     FinalSchedule(Call<FinalSchedule, ScheduleResult>),
     FinalCapture(Call<FinalCapture, CaptureResult>),
+    Transaction(Call<Transaction, ()>),
+    CommittedRead(Call<CommittedRead, CommittedRecords>),
+    GroupOffsetRead(Call<GroupOffsetRead, Option<Offset>>),
     /// Event: a node began to deliver the messages of a subscription.
     DeliveryOwner(DeliveryOwner),
     /// Event: partitions were assigned to a member.
@@ -81,6 +84,9 @@ impl Action {
             Self::Schedule(call) => call.outcome.kind(),
             Self::FinalSchedule(call) => call.outcome.kind(),
             Self::FinalCapture(call) => call.outcome.kind(),
+            Self::CommittedRead(call) => call.outcome.kind(),
+            Self::GroupOffsetRead(call) => call.outcome.kind(),
+            Self::Transaction(call) => call.outcome.clone(),
             Self::Assign(call) => call.outcome.clone(),
             Self::Subscribe(call) => call.outcome.clone(),
             Self::Seek(call) => call.outcome.clone(),

@@ -8,7 +8,7 @@ use super::{
     FinalDeliveries, FinalRead, FinalSchedule, JobAcquire, JobAcquired, JobRelease, ListTopics,
     Nanos, Offset, OffsetCommit, Operation, Outcome, Place, ProcessNumber, Produce, Produced,
     ProducerStamp, RecordKey, RecordValue, Schedule, ScheduleResult, Scheduled, Seek, SeenRecord,
-    SentRecord, StoredLog, Subscribe, TailRead, TopicPartition,
+    SentRecord, StoredLog, Subscribe, TailRead, TopicPartition, Transaction, CommittedRead, CommittedRecords, GroupOffsetRead,
 };
 
 /// The request of a call, with the type of its response.
@@ -60,6 +60,11 @@ impl<Q: Request> Draft<Q> {
         self
     }
 
+    /// For a call whose request grows while it runs.
+    pub const fn request_mut(&mut self) -> &mut Q {
+        &mut self.request
+    }
+
     pub fn ok(self, at: Nanos, response: Q::Answer) -> Operation {
         self.ended(Outcome::Ok { at, response })
     }
@@ -89,6 +94,9 @@ impl<Q: Request> Draft<Q> {
 }
 
 impl Produce {
+    /// The reason of a failure because the log did not end at the expected offset.
+    pub const CONFLICT: &'static str = "the log ends elsewhere";
+
     pub fn new(partition: TopicPartition, values: impl IntoIterator<Item = RecordValue>) -> Self {
         Self::with_keys(partition, values.into_iter().map(|value| (value, None)))
     }
@@ -108,12 +116,19 @@ impl Produce {
             records: records.into_iter().map(record).collect(),
             producer: None,
             guard: None,
+            expected_offset: None,
         }
     }
 
     #[must_use]
     pub const fn stamped(mut self, stamp: ProducerStamp) -> Self {
         self.producer = Some(stamp);
+        self
+    }
+
+    #[must_use]
+    pub const fn expecting(mut self, end: Offset) -> Self {
+        self.expected_offset = Some(end);
         self
     }
 }
@@ -185,4 +200,7 @@ requests! {
     CancelScheduled => (),
     FinalSchedule => ScheduleResult,
     FinalCapture => CaptureResult,
+    Transaction => (),
+    CommittedRead => CommittedRecords,
+    GroupOffsetRead => Option<Offset>,
 }

@@ -24,6 +24,7 @@ mod records;
 mod schedules;
 mod topic_partition;
 mod topics;
+mod transactions;
 
 pub use action::Action;
 pub use build::{Draft, Request};
@@ -48,6 +49,7 @@ pub use schedules::{
 };
 pub use topic_partition::TopicPartition;
 pub use topics::{CreateTopic, DeleteTopic, ListTopics};
+pub use transactions::{CommittedRead, CommittedRecords, GroupOffset, GroupOffsetRead, Transaction, TransactionRecord};
 
 /// All operations of a run. Their order in the history has no meaning, only their times do.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -21,6 +21,9 @@ pub struct Produce {
     /// Only for the owner of a job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guard: Option<JobGuard>,
+    /// Only for a conditional append: the offset at which the log must end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_offset: Option<Offset>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

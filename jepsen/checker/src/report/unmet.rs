@@ -39,6 +39,8 @@ pub enum Unmet {
     WaitingMessages { topic: String, waiting: u64 },
     #[error("nothing says whether all changes were captured in {0}")]
     NoFinalCapture(String),
+    #[error("nothing says which offset the transactions have left in group {0}")]
+    NoFinalOffset(String),
     #[error("operation {operation} cannot have been: {fault}")]
     BrokenOperation { operation: usize, fault: String },
 }

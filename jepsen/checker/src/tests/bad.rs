@@ -10,6 +10,7 @@ use super::scenario::{
     stamp, value,
 };
 use super::schedules::BROKEN_SCHEDULES;
+use super::transactions::BROKEN_TRANSACTIONS;
 use crate::history::{
     Action, Assign, AssignedBy, ClientKind, CreateTopic, Fetch, Fetched, Nanos, Offset, Produce,
     Produced, RecordHash, StoredLog, TailRead,
@@ -708,6 +709,7 @@ fn every_property_has_a_violating_history() {
         BROKEN_SCHEDULES,
         BROKEN_CAPTURES,
         BROKEN_COMPACTIONS,
+        BROKEN_TRANSACTIONS,
     ];
     let broken: BTreeSet<_> = tables
         .into_iter()

@@ -12,3 +12,4 @@ mod runs;
 mod scenario;
 mod schedules;
 mod simulation;
+mod transactions;

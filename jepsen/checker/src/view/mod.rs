@@ -20,6 +20,7 @@ mod poll_step;
 mod record;
 mod schedule;
 mod subscription;
+mod transactions;
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -33,6 +34,7 @@ pub(crate) use poll_step::{Poll, PollStep, StepAnomaly};
 pub(crate) use record::{Record, RecordFate};
 pub(crate) use schedule::{Cancellation, ScheduleFate, ScheduleView, ScheduledMessage};
 pub(crate) use subscription::SubscriptionView;
+pub(crate) use transactions::TransactionsView;
 
 use crate::contract::Contract;
 use crate::history::{Action, History, Nanos, Operation, TopicPartition};
@@ -50,6 +52,7 @@ pub(crate) struct View<'a> {
     pub(crate) schedule: ScheduleView<'a>,
     /// By topic.
     pub(crate) captures: BTreeMap<&'a str, CaptureView<'a>>,
+    pub(crate) transactions: TransactionsView<'a>,
     places: HashMap<&'a TopicPartition, usize>,
 }
 
@@ -71,6 +74,7 @@ impl<'a> View<'a> {
             subscriptions: subscription::gather(operations),
             schedule: schedule::gather(operations),
             captures: capture::gather(operations),
+            transactions: TransactionsView::new(operations),
         };
         view.poll_steps = poll_step::find(&view);
         view

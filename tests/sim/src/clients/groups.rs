@@ -43,7 +43,7 @@ fn group_id() -> GroupId {
     GroupId::parse(GROUP).expect("invariant: the name of the group is one")
 }
 
-fn partition_id(group: RaftGroupId) -> PartitionId {
+pub(super) fn partition_id(group: RaftGroupId) -> PartitionId {
     PartitionId {
         topic: TOPIC,
         index: PartitionIndex::new(group.get()),

@@ -1,10 +1,12 @@
 //! The clients of a run. All of them run on one machine that never fails.
 
+mod conditional;
 mod groups;
 mod jobs;
 mod pipelined;
 mod producers;
 mod readers;
+pub(crate) mod transactions;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -167,6 +167,7 @@ pub(super) async fn identified(mut field: ClientContext) {
             }],
             producer: None,
             guard: None,
+            expected_offset: None,
         };
         let pending = process.begin(request);
         match send_identified(&mut field, group, value, id).await {

@@ -6,12 +6,17 @@ mod minority;
 use std::fmt;
 
 use clap::ValueEnum;
+use flotilla_types::RaftGroupId;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
+use crate::clients::transactions::{self, TRANSACTIONAL};
+use crate::clients::{self, ClientContext};
 use crate::nemesis::Nemesis;
-use crate::node::End;
+use crate::node::{End, Node};
+use crate::record::Process;
+use crate::replicas::{read_all_committed, read_whole};
 use crate::run::Run;
 
 /// Time for which the clients use the cluster after all nodes are back. Milliseconds.
@@ -25,10 +30,12 @@ pub(crate) enum Scenario {
     LostMinority,
     /// The same happens to two or three disks at once.
     LostMajority,
+    /// The faults of `crashes`, with transactions and conditional appends. Their messages are also repeated later.
+    Transactions,
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 3] = [Self::Crashes, Self::LostMinority, Self::LostMajority];
+    pub(crate) const ALL: [Self; 4] = [Self::Crashes, Self::LostMinority, Self::LostMajority, Self::Transactions];
 
     /// Whether a run of all scenarios tries this one with the seed.
     pub(crate) const fn is_tried_with(self, seed: u64) -> bool {
@@ -36,6 +43,29 @@ impl Scenario {
             Self::Crashes => true,
             Self::LostMinority => seed.is_multiple_of(8),
             Self::LostMajority => seed.is_multiple_of(10),
+            Self::Transactions => seed.is_multiple_of(25),
+        }
+    }
+
+    /// Such a scenario needs a metadata group.
+    pub(crate) const fn loses_disks(self) -> bool {
+        matches!(self, Self::LostMinority | Self::LostMajority)
+    }
+
+    /// Starts the clients in the current runtime.
+    pub(crate) fn start_clients(self, field: &ClientContext) {
+        match self {
+            Self::Transactions => transactions::start(field),
+            _ => clients::start(field),
+        }
+    }
+
+    /// Adds the records of a replica to the history.
+    pub(crate) fn read_replica(self, harness: &Process, node: &Node, group: RaftGroupId) {
+        if self == Self::Transactions && TRANSACTIONAL.contains(&group) {
+            read_all_committed(harness, node, group);
+        } else {
+            read_whole(harness, node, group);
         }
     }
 
@@ -43,6 +73,10 @@ impl Scenario {
     pub(crate) fn play(self, run: &mut Run, faulty_ms: u64) {
         match self {
             Self::Crashes => return crash(run, faulty_ms),
+            Self::Transactions => {
+                crash(run, faulty_ms);
+                return run.pass(AFTERMATH_MS);
+            }
             Self::LostMinority => minority::lose_disks(run, faulty_ms),
             Self::LostMajority => majority::lose_disks(run),
         }

@@ -57,7 +57,7 @@ impl Checker for FreshTail {
 
 /// Offsets that the log end is known to have reached, with the time from which this was known, and the operation that
 /// shows it.
-fn known_ends(partition: &PartitionView<'_>) -> Vec<(Nanos, (Offset, usize))> {
+pub(super) fn known_ends(partition: &PartitionView<'_>) -> Vec<(Nanos, (Offset, usize))> {
     let attempts = partition.attempts.iter();
     let acknowledged = attempts.filter_map(|attempt| {
         let (at, offset) = attempt.fate.responded()?;

@@ -1,6 +1,7 @@
 //! Checks of the content of a partition.
 
 pub(super) mod aborted_read;
+pub(super) mod conditional_append;
 pub(super) mod dense;
 pub(super) mod duplicate;
 pub(super) mod durable_reads;
