@@ -6,7 +6,8 @@ use bytes::Bytes;
 use flotilla_batch::RecordBatch;
 use flotilla_checker::history::{CommittedRecords, Offset as At};
 use flotilla_raft::{
-    AppendChain, AppendError, AppendTerms, Ends, Isolation, Coordinator, Partition, ProposeError, RaftNode, ReadError, Submitted,
+    AppendChain, AppendError, AppendTerms, Coordinator, Ends, Isolation, Partition, ProposeError,
+    RaftNode, ReadError, Submitted,
 };
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
 use flotilla_state::metadata::{MetadataCommand, MetadataRejection};
@@ -223,11 +224,22 @@ fn coordinator(node: &RaftNode) -> Result<Coordinator, Response> {
     found.ok_or_else(|| refused("the coordinator is not served here"))
 }
 
-async fn append(partition: &Partition, batch: &RecordBatch, terms: Option<Terms>, now: Timestamp) -> Response {
+async fn append(
+    partition: &Partition,
+    batch: &RecordBatch,
+    terms: Option<Terms>,
+    now: Timestamp,
+) -> Response {
     let usual = AppendTerms::default();
     let terms = match terms {
-        Some(Terms::Transaction(transaction)) => AppendTerms { transaction, ..usual },
-        Some(Terms::EndsAt(end)) => AppendTerms { expected_offset: Some(end), ..usual },
+        Some(Terms::Transaction(transaction)) => AppendTerms {
+            transaction,
+            ..usual
+        },
+        Some(Terms::EndsAt(end)) => AppendTerms {
+            expected_offset: Some(end),
+            ..usual
+        },
         None => usual,
     };
     let outcome = match partition.submit_with(batch, terms, now).await {
@@ -364,7 +376,10 @@ pub(crate) async fn read_from(partition: &Partition, offset: Offset) -> Result<R
 }
 
 /// As `read_from`, without the records of open and aborted transactions.
-pub(crate) async fn read_committed(partition: &Partition, offset: Offset) -> Result<CommittedRecords, ReadError> {
+pub(crate) async fn read_committed(
+    partition: &Partition,
+    offset: Offset,
+) -> Result<CommittedRecords, ReadError> {
     let log_start = partition.log_start(None).await?;
     let ends = Ends::of(partition);
     let from = offset.max(log_start);
@@ -379,7 +394,9 @@ pub(crate) async fn read_committed(partition: &Partition, offset: Offset) -> Res
         start: At::new(from.get()),
         next: At::new(next.get()),
         end: At::new(ends.high_watermark.get()),
-        records: records.map(|(offset, value)| seen(offset, value.as_deref())).collect(),
+        records: records
+            .map(|(offset, value)| seen(offset, value.as_deref()))
+            .collect(),
     })
 }
 

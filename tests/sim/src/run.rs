@@ -466,7 +466,10 @@ impl Run {
     fn describe(&self) -> String {
         let groups = PARTITIONS.into_iter().chain([COORDINATOR]);
         let states = groups.map(|group| {
-            let states = self.nodes.iter().map(|node| replicas::standing(node, group));
+            let states = self
+                .nodes
+                .iter()
+                .map(|node| replicas::standing(node, group));
             format!("group {group}: {}", states.collect::<Vec<_>>().join(" "))
         });
         let clients = self.clients.metrics().num_alive_tasks();

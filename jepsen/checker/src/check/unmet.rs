@@ -59,7 +59,10 @@ pub(super) fn coverage(view: &View<'_>) -> Coverage {
     }
     for log in view.transactions.partitions.values() {
         let all = log.reads.iter().map(|read| read.found.records.len());
-        let last = log.finals.iter().map(|(_, read, _)| read.found.records.len());
+        let last = log
+            .finals
+            .iter()
+            .map(|(_, read, _)| read.found.records.len());
         coverage.consumed_records += all.sum::<usize>() - last.sum::<usize>();
     }
     coverage
@@ -106,7 +109,9 @@ pub(super) fn find(view: &View<'_>, coverage: &Coverage) -> Vec<Unmet> {
                 unmet.push(Unmet::UnknownOutcome);
             }
             Demand::Read if coverage.consumed_records == 0 => unmet.push(Unmet::Read),
-            Demand::FinalReads { replicas } => unmet.extend(final_reads(view, &remaining, *replicas)),
+            Demand::FinalReads { replicas } => {
+                unmet.extend(final_reads(view, &remaining, *replicas))
+            }
             Demand::RecoveryWithin(_) => unmet.extend(recovery(view)),
             Demand::Fault(_)
             | Demand::AcknowledgedRecord
@@ -188,7 +193,9 @@ fn unread_groups(view: &View<'_>) -> Vec<Unmet> {
         }
     }
     let unread = groups.into_iter();
-    unread.map(|group| Unmet::NoFinalOffset(group.to_owned())).collect()
+    unread
+        .map(|group| Unmet::NoFinalOffset(group.to_owned()))
+        .collect()
 }
 
 fn final_reads(view: &View<'_>, partitions: &[&PartitionView<'_>], demanded: usize) -> Vec<Unmet> {

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Assign, Call, CancelScheduled, CaptureResult, CommittedOffsetRead, CreateTopic, DeleteTopic,
-    Delivery, DeliveryOwner, DeliveryResult, Fetch, Fetched, FinalCapture, FinalDeliveries,
-    FinalRead, FinalSchedule, GroupAssigned, GroupRevoked, JobAcquire, JobAcquired, JobRelease,
-    ListTopics, Offset, OffsetCommit, Outcome, ProcessedRange, Produce, Produced, Schedule,
-    ScheduleResult, Scheduled, Seek, StoredLog, Subscribe, TailRead, TopicPartition, Transaction, CommittedRead, CommittedRecords, GroupOffsetRead,
+    Assign, Call, CancelScheduled, CaptureResult, CommittedOffsetRead, CommittedRead,
+    CommittedRecords, CreateTopic, DeleteTopic, Delivery, DeliveryOwner, DeliveryResult, Fetch,
+    Fetched, FinalCapture, FinalDeliveries, FinalRead, FinalSchedule, GroupAssigned,
+    GroupOffsetRead, GroupRevoked, JobAcquire, JobAcquired, JobRelease, ListTopics, Offset,
+    OffsetCommit, Outcome, ProcessedRange, Produce, Produced, Schedule, ScheduleResult, Scheduled,
+    Seek, StoredLog, Subscribe, TailRead, TopicPartition, Transaction,
 };
 
 /// The kind of an operation. A call takes time and has an outcome. An event has neither.

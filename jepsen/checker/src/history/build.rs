@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use super::{
     Action, Assign, Call, CancelScheduled, CaptureResult, ClientKind, CommittedOffsetRead,
-    CreateTopic, DeleteTopic, Delivery, DeliveryResult, Fetch, Fetched, FinalCapture,
-    FinalDeliveries, FinalRead, FinalSchedule, JobAcquire, JobAcquired, JobRelease, ListTopics,
-    Nanos, Offset, OffsetCommit, Operation, Outcome, Place, ProcessNumber, Produce, Produced,
-    ProducerStamp, RecordKey, RecordValue, Schedule, ScheduleResult, Scheduled, Seek, SeenRecord,
-    SentRecord, StoredLog, Subscribe, TailRead, TopicPartition, Transaction, CommittedRead, CommittedRecords, GroupOffsetRead,
+    CommittedRead, CommittedRecords, CreateTopic, DeleteTopic, Delivery, DeliveryResult, Fetch,
+    Fetched, FinalCapture, FinalDeliveries, FinalRead, FinalSchedule, GroupOffsetRead, JobAcquire,
+    JobAcquired, JobRelease, ListTopics, Nanos, Offset, OffsetCommit, Operation, Outcome, Place,
+    ProcessNumber, Produce, Produced, ProducerStamp, RecordKey, RecordValue, Schedule,
+    ScheduleResult, Scheduled, Seek, SeenRecord, SentRecord, StoredLog, Subscribe, TailRead,
+    TopicPartition, Transaction,
 };
 
 /// The request of a call, with the type of its response.

@@ -49,7 +49,9 @@ pub use schedules::{
 };
 pub use topic_partition::TopicPartition;
 pub use topics::{CreateTopic, DeleteTopic, ListTopics};
-pub use transactions::{CommittedRead, CommittedRecords, GroupOffset, GroupOffsetRead, Transaction, TransactionRecord};
+pub use transactions::{
+    CommittedRead, CommittedRecords, GroupOffset, GroupOffsetRead, Transaction, TransactionRecord,
+};
 
 /// All operations of a run. Their order in the history has no meaning, only their times do.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -158,12 +158,16 @@ pub(crate) const BROKEN_TRANSACTIONS: &[Case] = &[
         aborted(scenario, transaction(&[0]));
         read(scenario, found(&[0], 1));
     }),
-    ("a read before the commit", &["uncommitted-read"], |scenario| {
-        read(scenario, found(&[0], 1));
-        let mut late = transaction(&[0]);
-        late.commit_sent_at = Some(Nanos::new(12));
-        scenario.ok(1, late, ());
-    }),
+    (
+        "a read before the commit",
+        &["uncommitted-read"],
+        |scenario| {
+            read(scenario, found(&[0], 1));
+            let mut late = transaction(&[0]);
+            late.commit_sent_at = Some(Nanos::new(12));
+            scenario.ok(1, late, ());
+        },
+    ),
     ("a record of nobody", &["uncommitted-read"], |scenario| {
         read(scenario, found(&[0], 1));
     }),
@@ -171,65 +175,101 @@ pub(crate) const BROKEN_TRANSACTIONS: &[Case] = &[
         scenario.ok(1, transaction(&[0, 1]), ());
         stored(scenario, 1, found(&[], 2));
     }),
-    ("an aborted record replaces a key", &["lost-transaction"], |scenario| {
-        scenario.ok(1, with_key(0), ());
-        aborted(scenario, with_key(1));
-        stored(scenario, 1, found(&[], 2));
-    }),
+    (
+        "an aborted record replaces a key",
+        &["lost-transaction"],
+        |scenario| {
+            scenario.ok(1, with_key(0), ());
+            aborted(scenario, with_key(1));
+            stored(scenario, 1, found(&[], 2));
+        },
+    ),
     ("half of a transaction", &["torn-transaction"], |scenario| {
         undecided(scenario, transaction(&[0, 1]));
         stored(scenario, 1, found(&[1], 2));
     }),
-    ("an offset without its records", &["torn-transaction"], |scenario| {
-        undecided(scenario, with_offset(&[0], 1));
-        stored(scenario, 1, found(&[], 1));
-        read_offset(scenario, true, Some(1));
-    }),
-    ("records without their offset", &["transaction-offsets"], |scenario| {
-        undecided(scenario, with_offset(&[0], 1));
-        stored(scenario, 1, found(&[0], 1));
-        read_offset(scenario, true, None);
-    }),
+    (
+        "an offset without its records",
+        &["torn-transaction"],
+        |scenario| {
+            undecided(scenario, with_offset(&[0], 1));
+            stored(scenario, 1, found(&[], 1));
+            read_offset(scenario, true, Some(1));
+        },
+    ),
+    (
+        "records without their offset",
+        &["transaction-offsets"],
+        |scenario| {
+            undecided(scenario, with_offset(&[0], 1));
+            stored(scenario, 1, found(&[0], 1));
+            read_offset(scenario, true, None);
+        },
+    ),
     ("an aborted offset", &["transaction-offsets"], |scenario| {
         aborted(scenario, with_offset(&[], 1));
         read_offset(scenario, true, Some(1));
     }),
-    ("an offset after its commit returns", &["transaction-offsets"], |scenario| {
-        scenario.ok(1, with_offset(&[], 1), ());
-        read_offset(scenario, false, None);
-        read_offset(scenario, true, Some(1));
-    }),
-    ("a transaction stays open", &["hanging-transaction"], |scenario| {
-        aborted(scenario, transaction(&[0]));
-        let mut blocked = found(&[], 1);
-        blocked.next = Offset::new(0);
-        stored(scenario, 1, blocked);
-    }),
+    (
+        "an offset after its commit returns",
+        &["transaction-offsets"],
+        |scenario| {
+            scenario.ok(1, with_offset(&[], 1), ());
+            read_offset(scenario, false, None);
+            read_offset(scenario, true, Some(1));
+        },
+    ),
+    (
+        "a transaction stays open",
+        &["hanging-transaction"],
+        |scenario| {
+            aborted(scenario, transaction(&[0]));
+            let mut blocked = found(&[], 1);
+            blocked.next = Offset::new(0);
+            stored(scenario, 1, blocked);
+        },
+    ),
     ("a reader skips a record", &["read-agreement"], |scenario| {
         scenario.ok(1, transaction(&[0, 1]), ());
         read(scenario, found(&[1], 2));
         stored(scenario, 1, found(&[0, 1], 2));
     }),
-    ("a record is stored twice", &["read-agreement"], |scenario| {
-        scenario.ok(1, transaction(&[0]), ());
-        let mut twice = found(&[0], 2);
-        twice.records.push(seen(1, (1, 0)));
-        stored(scenario, 1, twice);
-    }),
-    ("replicas differ", &["read-agreement", "torn-transaction"], |scenario| {
-        undecided(scenario, transaction(&[0]));
-        stored(scenario, 1, found(&[0], 1));
-        stored(scenario, 2, found(&[], 1));
-    }),
-    ("two conditional appends win", &["conditional-append"], |scenario| {
-        scenario.ok(1, expecting((1, 0), 0), at(0));
-        scenario.ok(2, expecting((2, 0), 0), at(1));
-        scenario.stored(1, 0, &[(1, 0), (2, 0)]);
-    }),
-    ("a condition holds and is refused", &["conditional-append"], |scenario| {
-        scenario.ok(1, expecting((1, 0), 0), at(0));
-        conflict(scenario, (2, 0), 1);
-        scenario.ok(1, expecting((1, 1), 1), at(1));
-        scenario.stored(1, 0, &[(1, 0), (1, 1)]);
-    }),
+    (
+        "a record is stored twice",
+        &["read-agreement"],
+        |scenario| {
+            scenario.ok(1, transaction(&[0]), ());
+            let mut twice = found(&[0], 2);
+            twice.records.push(seen(1, (1, 0)));
+            stored(scenario, 1, twice);
+        },
+    ),
+    (
+        "replicas differ",
+        &["read-agreement", "torn-transaction"],
+        |scenario| {
+            undecided(scenario, transaction(&[0]));
+            stored(scenario, 1, found(&[0], 1));
+            stored(scenario, 2, found(&[], 1));
+        },
+    ),
+    (
+        "two conditional appends win",
+        &["conditional-append"],
+        |scenario| {
+            scenario.ok(1, expecting((1, 0), 0), at(0));
+            scenario.ok(2, expecting((2, 0), 0), at(1));
+            scenario.stored(1, 0, &[(1, 0), (2, 0)]);
+        },
+    ),
+    (
+        "a condition holds and is refused",
+        &["conditional-append"],
+        |scenario| {
+            scenario.ok(1, expecting((1, 0), 0), at(0));
+            conflict(scenario, (2, 0), 1);
+            scenario.ok(1, expecting((1, 1), 1), at(1));
+            scenario.stored(1, 0, &[(1, 0), (1, 1)]);
+        },
+    ),
 ];

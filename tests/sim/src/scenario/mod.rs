@@ -35,7 +35,12 @@ pub(crate) enum Scenario {
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 4] = [Self::Crashes, Self::LostMinority, Self::LostMajority, Self::Transactions];
+    pub(crate) const ALL: [Self; 4] = [
+        Self::Crashes,
+        Self::LostMinority,
+        Self::LostMajority,
+        Self::Transactions,
+    ];
 
     /// Whether a run of all scenarios tries this one with the seed.
     pub(crate) const fn is_tried_with(self, seed: u64) -> bool {

@@ -14,8 +14,9 @@ impl Checker for HangingTransaction {
             for (node, read, _) in &log.finals {
                 let (next, end) = (read.found.next, read.found.end);
                 if next < end {
-                    let what =
-                        || format!("on node {node} readers wait at {next}, and the log ends at {end}");
+                    let what = || {
+                        format!("on node {node} readers wait at {next}, and the log ends at {end}")
+                    };
                     let property = Property::HangingTransaction;
                     findings.add(property, Some(partition), &[read.operation], what);
                 }

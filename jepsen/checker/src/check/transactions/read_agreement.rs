@@ -23,7 +23,9 @@ impl Checker for ReadAgreement {
                     let (offset, operation) = (seen.offset, read.operation);
                     let (value, other) = *values.entry(offset).or_insert((seen.value, operation));
                     if value != seen.value {
-                        add([other, operation], &|| format!("offset {offset} has two values"));
+                        add([other, operation], &|| {
+                            format!("offset {offset} has two values")
+                        });
                     }
                     let (first, other) = *offsets.entry(seen.value).or_insert((offset, operation));
                     if first != offset {

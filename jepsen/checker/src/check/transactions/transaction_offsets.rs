@@ -61,5 +61,7 @@ fn committed_offsets<'a>(view: &View<'a>) -> HashMap<&'a str, PrefixMax<(Offset,
         }
     }
     let groups = groups.into_iter();
-    groups.map(|(group, known)| (group, PrefixMax::new(known))).collect()
+    groups
+        .map(|(group, known)| (group, PrefixMax::new(known)))
+        .collect()
 }

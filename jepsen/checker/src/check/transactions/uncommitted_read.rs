@@ -28,7 +28,12 @@ impl Checker for UncommittedRead {
                     };
                     let what = || format!("offset {} was read, and is of {origin}", seen.offset);
                     let operations = [operation, read.operation];
-                    findings.add(Property::UncommittedRead, Some(partition), &operations, what);
+                    findings.add(
+                        Property::UncommittedRead,
+                        Some(partition),
+                        &operations,
+                        what,
+                    );
                 }
             }
         }

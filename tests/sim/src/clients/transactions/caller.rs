@@ -89,7 +89,10 @@ impl Caller {
 
     /// The current state of the coordinator.
     pub(super) async fn look(&mut self) -> Option<Box<CoordinatorState>> {
-        match self.call(COORDINATOR, ATTEMPTS, || Request::Coordination).await? {
+        match self
+            .call(COORDINATOR, ATTEMPTS, || Request::Coordination)
+            .await?
+        {
             Response::Coordination(state) => Some(state),
             _ => None,
         }

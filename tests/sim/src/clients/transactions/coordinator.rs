@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flotilla_checker::history::{GroupOffsetRead, Offset as At};
 use flotilla_state::groups::transactions::{
-    Participants, ParticipantCommand, ParticipantStep, TransactionCommand, TransactionPhase,
+    ParticipantCommand, ParticipantStep, Participants, TransactionCommand, TransactionPhase,
     TransactionStatus, TransactionalId,
 };
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
