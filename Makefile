@@ -375,13 +375,25 @@ chaos-short: ## Run chaos for 3 minutes, with a fixed seed and short faults (nee
 	@$(MAKE) chaos SECONDS=180 CHAOS_ARGS="--seed 3 --faults $(SHORT_FAULTS) $(CHAOS_RATE)"
 
 KAFKA_FAULTS := kill,kill-leader,pause,cut-one-way,isolate,minority-leader,client-cut
-.PHONY: chaos-kafka
-chaos-kafka: ## Run chaos for 30 minutes with producers and consumer groups of librdkafka (SECONDS=, CHAOS_ARGS=)
+.PHONY: chaos-librdkafka
+chaos-librdkafka:
 	@.ci/languages
 	@python3 -m venv $(CACHE)/chaos-kafka
 	@$(CACHE)/chaos-kafka/bin/pip install --quiet --disable-pip-version-check -r tests/kafka/requirements.txt
+
+.PHONY: chaos-kafka
+chaos-kafka: chaos-librdkafka ## Run chaos for 30 minutes with producers and consumer groups of librdkafka (SECONDS=, CHAOS_ARGS=)
 	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1800) \
 		CHAOS_ARGS="--workloads kafka --rate 1000 --faults $(KAFKA_FAULTS) $(CHAOS_ARGS)"
+
+.PHONY: chaos-transactions
+chaos-transactions: chaos-librdkafka ## Run chaos for 30 minutes with transactions of Rust's and Kafka's clients, and late EndTxn (SECONDS=, CHAOS_ARGS=)
+	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1800) \
+		CHAOS_ARGS="--workloads transactions,kafka-transactions,tail --rate 800 --faults $(KAFKA_FAULTS) $(CHAOS_ARGS)"
+
+.PHONY: chaos-conditional
+chaos-conditional: ## Run chaos for 5 minutes with 16 writers that race with conditional appends (SECONDS=, CHAOS_ARGS=)
+	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads conditional --rate 800 --faults kill-leader,minority-leader $(CHAOS_ARGS)"
 
 .PHONY: chaos-services
 chaos-services: ## Run chaos for 5 minutes with services that send each other messages, and that crash (SECONDS=, CHAOS_ARGS=)
@@ -433,6 +445,10 @@ sim-build: deps
 sim: sim-build ## Simulate clusters with faults, from 1,500 seeds, in 15 to 20 minutes (SEEDS=, SIM_ARGS="--from 5000")
 	@mkdir -p $(CACHE)/sim
 	@$(SIM) run --seeds $(or $(SEEDS),1500) --report $(CACHE)/sim/report.html $(SIM_ARGS)
+
+.PHONY: sim-transactions
+sim-transactions: ## Simulate transactions and conditional appends, from 1,500 seeds (SEEDS=)
+	@$(MAKE) sim SIM_ARGS="--scenario transactions $(SIM_ARGS)"
 
 .PHONY: sim-short
 sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in 2 minutes

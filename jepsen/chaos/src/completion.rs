@@ -1,5 +1,5 @@
 //! Waits after the final reads until the nodes have done the work that clients left to them: deliver messages,
-//! publish scheduled ones, and capture changes. Records the results.
+//! publish scheduled ones, capture changes, and end transactions. Records the results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::fault::FaultKind;
 use crate::final_phase::read_each;
 use crate::payload::decode;
 use crate::recorder::Recorder;
-use crate::workload::{REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, services};
+use crate::workload::{REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, services, transactions};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A subscription reports its state every second. The first reports may be older than the last message.
@@ -61,6 +61,11 @@ pub(crate) async fn run(
     }
     if has(Workload::Services) {
         completion.end_services(context).await?;
+    }
+    for workload in [Workload::Transactions, Workload::KafkaTransactions] {
+        if has(workload) {
+            Box::pin(transactions::read_results(workload, context, completion.deadline)).await?;
+        }
     }
     if has(Workload::Capture) {
         for topic in CapturedTopic::ALL {

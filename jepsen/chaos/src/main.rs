@@ -97,7 +97,8 @@ struct Run {
     /// Faults to inject, separated by commas: see `chaos faults`. Default: all that are possible.
     #[arg(long, value_delimiter = ',')]
     faults: Vec<FaultKind>,
-    /// Workloads to run, separated by commas. Default: all but `kafka`.
+    /// Workloads to run, separated by commas. Default: all but `kafka`, `services`, `transactions`,
+    /// `kafka-transactions` and `conditional`.
     #[arg(long, value_delimiter = ',')]
     workloads: Vec<Workload>,
     /// A setting for every node, such as `log.level="debug"`. Overrides the default of chaos runs. May be repeated.

@@ -175,6 +175,13 @@ impl ProcessLog {
 }
 
 impl<Q: Request> Pending<Q> {
+    /// Changes the request of a call that consists of several steps.
+    pub fn amend(&mut self, change: impl FnOnce(&mut Q)) {
+        if let Some(draft) = &mut self.draft {
+            change(draft.request_mut());
+        }
+    }
+
     pub fn ok(mut self, response: Q::Answer) {
         self.end(|draft, at| draft.ok(at, response));
     }

@@ -31,6 +31,8 @@ pub(crate) enum Work {
     DeleteTopic,
     Deliver,
     Schedule,
+    Transact(ClientKind),
+    ReadCommitted(ClientKind),
 }
 
 impl fmt::Display for Work {
@@ -47,6 +49,8 @@ impl fmt::Display for Work {
             Self::DeleteTopic => "deleting topics",
             Self::Schedule => "scheduling messages",
             Self::Deliver => "receiving messages of a subscription",
+            Self::Transact(client) => return write!(f, "transactions ({client:?})"),
+            Self::ReadCommitted(client) => return write!(f, "reading their records ({client:?})"),
         })
     }
 }
@@ -86,7 +90,13 @@ const fn work_in(workload: Workload) -> &'static [Work] {
         Workload::Jobs => &[Work::Produce, Work::AcquireJob],
         Workload::Kafka => &[Work::Produce, Work::ReadAsMember],
         Workload::Http => &[Work::PublishOverHttp],
-        Workload::Tail => &[Work::Produce, Work::ReadTail],
+        Workload::Tail | Workload::Conditional => &[Work::Produce, Work::ReadTail],
+        Workload::Transactions => &[Work::Transact(ClientKind::Native), Work::ReadCommitted(ClientKind::Native)],
+        Workload::KafkaTransactions => &[
+            Work::Transact(ClientKind::Kafka),
+            Work::Transact(ClientKind::KafkaRequests),
+            Work::ReadCommitted(ClientKind::Kafka),
+        ],
         Workload::Subscriptions => &[Work::Produce, Work::Deliver],
         Workload::Scheduled => &[Work::Schedule],
         // The final reads wait for all changes.
@@ -114,6 +124,11 @@ fn work_of(operation: &Operation) -> Option<Work> {
         Action::DeleteTopic(_) => Work::DeleteTopic,
         Action::Delivery(_) => Work::Deliver,
         Action::Schedule(_) => Work::Schedule,
+        Action::Transaction(_) => Work::Transact(operation.client),
+        Action::CommittedRead(call) => {
+            let (_, found) = call.outcome.ok()?;
+            (!found.records.is_empty()).then_some(Work::ReadCommitted(operation.client))?
+        }
         _ => return None,
     })
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use flotilla_harness::cluster::launcher::Ports;
-use flotilla_proxy::{Network, OpenError, Route, RouteOptions, SplitError};
+use flotilla_proxy::{LateEnds, Network, OpenError, Route, RouteOptions, SplitError};
 
 use crate::node::{Advertised, NodeId};
 
@@ -11,6 +11,12 @@ use crate::node::{Advertised, NodeId};
 pub(crate) const CLIENT: &str = "client";
 /// Name for connections to a peer port from an address that belongs to no other node.
 pub(crate) const STRANGER: &str = "stranger";
+
+/// A client needs about 100 ms to repeat a request, so most late ones meet one of its next transactions.
+const LATE_ENDS: LateEnds = LateEnds {
+    one_in: 10,
+    delay_ms: 50..1_500,
+};
 
 /// The routes to one node.
 pub(crate) struct Links {
@@ -25,14 +31,15 @@ pub(crate) struct Links {
 
 impl Links {
     pub(crate) fn open(network: &Network, node: NodeId, ports: Ports) -> Result<Self, OpenError> {
-        let open = |from, upstream| network.open(RouteOptions::new(from, &node.name(), upstream));
+        let options = |from, upstream| RouteOptions::new(from, &node.name(), upstream);
+        let open = |from, upstream| network.open(options(from, upstream));
         Ok(Self {
             node,
             peer: open(STRANGER, ports.peer)?,
             client: open(CLIENT, ports.client)?,
             http: open(CLIENT, ports.http)?,
             text: open(CLIENT, ports.text)?,
-            kafka: open(CLIENT, ports.kafka)?,
+            kafka: network.open_for_kafka(options(CLIENT, ports.kafka), LATE_ENDS)?,
         })
     }
 

@@ -15,7 +15,7 @@
 //! Faults are visible to applications as they are with TCP. If a route is interrupted, its connections stay open,
 //! and the data arrives completely and in order when the interruption ends. Within a connection, data is never
 //! lost, duplicated or reordered: such faults would require knowledge of the messages. The proxy forwards TLS
-//! unchanged.
+//! unchanged. Only [`Network::open_for_kafka`] reads messages, to delay the ends of transactions.
 //!
 //! Invariants:
 //!
@@ -30,6 +30,7 @@ mod counters;
 mod held;
 mod intake;
 mod lane;
+mod late_end;
 mod listener;
 mod network;
 mod orders;
@@ -45,6 +46,7 @@ mod ways;
 
 pub use counters::{DirectionCounts, RouteCounts};
 pub use held::HELD_BYTES_MAX;
+pub use late_end::LateEnds;
 pub use network::{Network, NoSuchEnd, SplitError};
 pub use plan::{Condition, CutOptions, Direction, NewConnections, OnHeal, Plan, Slow};
 pub use report::RouteReport;

@@ -16,9 +16,9 @@ use crate::counters::add;
 use crate::ways::{Way, Ways};
 
 /// Maximum number of connections that wait to be accepted.
-const BACKLOG: u32 = 1_024;
+pub(crate) const BACKLOG: u32 = 1_024;
 /// Pause after a failed system call, which usually means that a resource is exhausted.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// A port that stays reserved, even while nothing listens on it. Connections are refused during this time.
 pub(crate) struct ProxyListener {

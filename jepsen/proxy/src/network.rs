@@ -3,12 +3,14 @@
 use std::mem;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::late_end::{self, LateEnds, Relay};
 use crate::listener::ProxyListener;
 use crate::plan::{Condition, CutOptions, Direction, Plan};
 use crate::report::RouteReport;
@@ -28,6 +30,7 @@ pub struct Network {
     routes: Mutex<Vec<Route>>,
     ports: Mutex<Vec<(SocketAddr, Arc<Ways>)>>,
     doors: Mutex<JoinSet<()>>,
+    late_ends: Arc<AtomicU64>,
     stop: CancellationToken,
 }
 
@@ -53,6 +56,7 @@ impl Network {
             routes: Mutex::default(),
             ports: Mutex::default(),
             doors: Mutex::default(),
+            late_ends: Arc::default(),
             stop: CancellationToken::new(),
         }
     }
@@ -72,6 +76,32 @@ impl Network {
         let serving = door.run(ways, self.stop.clone());
         self.doors.lock().spawn(serving);
         Ok(route)
+    }
+
+    /// As [`open`](Self::open), for Kafka's protocol without TLS. Some requests to end a transaction arrive late, after
+    /// their clients have lost their connections.
+    pub fn open_for_kafka(&self, mut options: RouteOptions, late: LateEnds) -> Result<Route, OpenError> {
+        let (listener, address) = late_end::listen().map_err(|source| OpenError {
+            from: options.from.clone(),
+            to: options.to.clone(),
+            source,
+        })?;
+        let relay = Relay {
+            upstream: mem::replace(&mut options.upstream, address),
+            options: late,
+            delivered: Arc::clone(&self.late_ends),
+        };
+        let seed = self.seed.wrapping_add(self.routes.lock().len() as u64);
+        let stop = self.stop.clone();
+        self.doors.lock().spawn(async move {
+            stop.run_until_cancelled(relay.run(listener, seed)).await;
+        });
+        self.open(options)
+    }
+
+    /// The number of requests that the routes for Kafka's protocol have delivered late.
+    pub fn late_ends(&self) -> u64 {
+        self.late_ends.load(Ordering::Relaxed)
     }
 
     /// Gives connections from `source` to the port of `route` their own route with its own plan. It leads from `from`

@@ -164,7 +164,11 @@ impl Site {
         let reported: Vec<_> = reported
             .map(|(sum, (_, what))| format!("{sum:.0} {what}"))
             .collect();
-        format!("nodes since their last start: {}", reported.join(", "))
+        let summary = format!("nodes since their last start: {}", reported.join(", "));
+        match self.cluster.network().late_ends() {
+            0 => summary,
+            late => format!("{summary}; the proxy has delivered {late} requests EndTxn late"),
+        }
     }
 }
 

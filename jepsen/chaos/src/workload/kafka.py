@@ -1,14 +1,20 @@
-"""librdkafka for the workload in kafka.rs. It responds to each line of JSON with another one.
+"""librdkafka for the workloads with Kafka's clients. It responds to each line of JSON with another one.
 
   produce ADDRESSES TOPIC LIMIT_MS  [[partition, value], ...] -> [offset or error, ...]
   consume ADDRESSES TOPIC PROTOCOL  null -> {"records": [[partition, offset, value], ...], "rebalanced": [partition, ...]}
+  transact ADDRESSES TOPIC ID       {"init": timeout_ms}, {"records": [[partition, value], ...], "offset": n} or {"commit": bool}
+                                    -> null or error
 """
 import functools
 import json
 import sys
 import time
+from collections.abc import Callable
+from typing import Any
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+
+STEP_TIMEOUT_S = 8
 
 role, addresses, topic, option = sys.argv[1:]
 # Connections that were cut silently are noticed within seconds.
@@ -57,7 +63,38 @@ def consumer():
     return poll
 
 
-answer = producer() if role == "produce" else consumer()
+def transactor() -> Callable[[dict[str, Any]], str | None]:
+    group = Consumer({**cluster, "group.id": option}).consumer_group_metadata()
+    client: Any = None
+
+    def execute(step: dict[str, Any]) -> None:
+        nonlocal client
+        if "init" in step:
+            client = Producer({**cluster, "transactional.id": option, "transaction.timeout.ms": step["init"]})
+            client.init_transactions(STEP_TIMEOUT_S)
+        elif "records" in step:
+            client.begin_transaction()
+            for partition, value in step["records"]:
+                client.produce(topic, value, partition=partition)
+            # An abort drops the records that are not sent yet.
+            client.flush(STEP_TIMEOUT_S)
+            client.send_offsets_to_transaction([TopicPartition(topic, 0, step["offset"])], group, STEP_TIMEOUT_S)
+        elif step["commit"]:
+            client.commit_transaction(STEP_TIMEOUT_S)
+        else:
+            client.abort_transaction(STEP_TIMEOUT_S)
+
+    def respond(step: dict[str, Any]) -> str | None:
+        try:
+            execute(step)
+        except KafkaException as error:
+            return str(error)
+        return None
+
+    return respond
+
+
+answer = {"produce": producer, "consume": consumer, "transact": transactor}[role]()
 print("null", flush=True)
 for line in sys.stdin:
     print(json.dumps(answer(json.loads(line))), flush=True)

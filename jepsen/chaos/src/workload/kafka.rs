@@ -26,6 +26,7 @@ use crate::payload::{decode, encode};
 use crate::recorder::ProcessLog;
 
 const PROGRAM: &str = include_str!("kafka.py");
+pub(super) const NEEDS_PYTHON: &str = "this workload needs the Python package confluent-kafka: use `make chaos-kafka` or `make chaos-transactions`";
 /// The timeouts of the producers, in milliseconds. With the short one, many outcomes are unknown, and new epochs begin.
 const PRODUCERS: [&str; 3] = ["1000", "20000", "20000"];
 /// Records for each of the partitions.
@@ -36,7 +37,7 @@ const CRASH_ONE_IN: u32 = 600;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// A client process. It is killed when this is dropped.
-struct Program {
+pub(super) struct Program {
     _child: Child,
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
@@ -54,10 +55,8 @@ pub(super) async fn start(
 ) -> anyhow::Result<()> {
     let topic = context.topic(Workload::Kafka.name())?;
     for limit_ms in PRODUCERS {
-        let program = Program::start(context, "produce", limit_ms).await;
-        let program = program.context(
-            "the workload kafka needs the Python package confluent-kafka: use `make chaos-kafka`",
-        )?;
+        let program = Program::start(context, &topic, "produce", limit_ms).await;
+        let program = program.context(NEEDS_PYTHON)?;
         processes.spawn(produce(context.clone(), topic.clone(), program));
     }
     for protocol in MEMBERS {
@@ -114,7 +113,7 @@ fn place(outcome: &Value) -> Option<Place> {
 /// Runs one member after the other, each as its own process.
 async fn live(context: WorkloadContext, topic: LoadedTopic, protocol: &str) {
     while !context.stop().is_cancelled() {
-        let Ok(mut program) = Program::start(&context, "consume", protocol).await else {
+        let Ok(mut program) = Program::start(&context, &topic, "consume", protocol).await else {
             sleep(RETRY_DELAY).await;
             continue;
         };
@@ -135,35 +134,26 @@ async fn poll(program: &mut Program, log: &ProcessLog, topic: &LoadedTopic) -> a
     let fetching = log.begin(Fetch {
         assigned_by: AssignedBy::Subscribe,
     });
-    let polled: Polled = program.ask(Value::Null).await?;
-    let partition = |index| topic.partition(PartitionIndex::new(index));
-    let mut fetched = Fetched {
-        rebalanced: polled.rebalanced.into_iter().map(partition).collect(),
-        ..Fetched::default()
-    };
-    for (index, offset, value) in polled.records {
-        let records = fetched.records.entry(partition(index)).or_default();
-        records.push(SeenRecord {
-            offset: Offset::new(offset),
-            value: decode(value.as_bytes()),
-            hash: None,
-        });
-    }
-    fetching.ok(fetched);
+    fetching.ok(program.poll(topic).await?);
     Ok(())
 }
 
+/// The addresses that the nodes advertise to Kafka's clients.
+pub(super) async fn addresses(context: &WorkloadContext) -> anyhow::Result<Vec<String>> {
+    let (_, nodes) = context.client()?.admin().list_kafka_nodes().await?;
+    Ok(nodes.into_iter().filter_map(|node| node.address).collect())
+}
+
 impl Program {
-    async fn start(context: &WorkloadContext, role: &str, option: &str) -> anyhow::Result<Self> {
-        let (_, nodes) = context.client()?.admin().list_kafka_nodes().await?;
-        let addresses: Vec<_> = nodes.into_iter().filter_map(|node| node.address).collect();
+    pub(super) async fn start(context: &WorkloadContext, topic: &LoadedTopic, role: &str, option: &str) -> anyhow::Result<Self> {
+        let addresses = addresses(context).await?;
         let mut child = Command::new("python3")
             .args([
                 "-c",
                 PROGRAM,
                 role,
                 &addresses.join(","),
-                Workload::Kafka.name(),
+                topic.name.as_str(),
             ])
             .arg(option)
             .stdin(Stdio::piped())
@@ -179,7 +169,25 @@ impl Program {
         Ok(program)
     }
 
-    async fn ask<T: DeserializeOwned>(&mut self, question: Value) -> anyhow::Result<T> {
+    pub(super) async fn poll(&mut self, topic: &LoadedTopic) -> anyhow::Result<Fetched> {
+    let polled: Polled = self.ask(Value::Null).await?;
+    let partition = |index| topic.partition(PartitionIndex::new(index));
+    let mut fetched = Fetched {
+        rebalanced: polled.rebalanced.into_iter().map(partition).collect(),
+        ..Fetched::default()
+    };
+    for (index, offset, value) in polled.records {
+        let records = fetched.records.entry(partition(index)).or_default();
+        records.push(SeenRecord {
+            offset: Offset::new(offset),
+            value: decode(value.as_bytes()),
+            hash: None,
+        });
+    }
+Ok(fetched)
+}
+
+    pub(super) async fn ask<T: DeserializeOwned>(&mut self, question: Value) -> anyhow::Result<T> {
         self.input
             .write_all(format!("{question}\n").as_bytes())
             .await?;

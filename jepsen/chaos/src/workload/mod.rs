@@ -5,6 +5,7 @@ mod appender;
 mod assigned;
 mod capture;
 mod compacted;
+mod conditional;
 mod context;
 mod endpoint;
 mod groups;
@@ -22,6 +23,7 @@ mod stream;
 mod subscriptions;
 mod tail;
 mod topics;
+pub(crate) mod transactions;
 
 use std::fmt;
 use std::str::FromStr;
@@ -72,6 +74,12 @@ pub enum Workload {
     Kafka,
     /// Messages for a service whose instances crash, stop and start.
     Services,
+    /// Transactions of the Rust client.
+    Transactions,
+    /// Transactions in both versions of Kafka's protocol.
+    KafkaTransactions,
+    /// Writers that race with conditional appends.
+    Conditional,
 }
 
 /// The error for a string that is not the name of a workload.
@@ -81,7 +89,7 @@ pub struct UnknownWorkloadError {
 }
 
 impl Workload {
-    /// The workloads of a default run. [`Self::Kafka`] and [`Self::Services`] run only if they are named.
+    /// The workloads of a default run. The others run only if they are named.
     pub const ALL: [Self; 13] = [
         Self::Assigned,
         Self::Compacted,
@@ -100,7 +108,7 @@ impl Workload {
 
     /// Including those that are not in [`Self::ALL`].
     pub fn known() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain([Self::Kafka, Self::Services])
+        Self::ALL.into_iter().chain([Self::Kafka, Self::Services, Self::Transactions, Self::KafkaTransactions, Self::Conditional])
     }
 
     /// The name on the command line, and of the topic.
@@ -121,6 +129,9 @@ impl Workload {
             Self::Steady => "steady",
             Self::Kafka => "kafka",
             Self::Services => "services",
+            Self::Transactions => "transactions",
+            Self::KafkaTransactions => "kafka-transactions",
+            Self::Conditional => "conditional",
         }
     }
 
@@ -128,8 +139,8 @@ impl Workload {
     const fn weight(self) -> u32 {
         match self {
             Self::Assigned | Self::Idempotent | Self::Kafka => 40,
-            Self::Groups | Self::Compacted => 14,
-            Self::Jobs | Self::Tail | Self::Services => 5,
+            Self::Groups | Self::Compacted | Self::Transactions | Self::KafkaTransactions => 14,
+            Self::Jobs | Self::Tail | Self::Services | Self::Conditional => 5,
             Self::Subscriptions => 3,
             Self::Scheduled | Self::Capture => 2,
             Self::Http => 1,
@@ -156,9 +167,10 @@ impl Workload {
             Self::Idempotent | Self::Groups | Self::Kafka => 6,
             Self::Pipelined => 3,
             Self::Jobs | Self::Http | Self::Tail | Self::Compacted => 2,
+            Self::Conditional => 1,
             Self::Topics => 0,
             // These workloads create their own topics.
-            Self::Scheduled | Self::Capture | Self::Steady | Self::Services => 0,
+            Self::Scheduled | Self::Capture | Self::Steady | Self::Services | Self::Transactions | Self::KafkaTransactions => 0,
         }
     }
 }
@@ -201,6 +213,10 @@ pub(crate) async fn start(
             Workload::Capture => capture::start(&context, processes).await?,
             Workload::Services => services::start(&context, processes).await?,
             Workload::Kafka => kafka::start(&context, processes).await?,
+            Workload::Transactions | Workload::KafkaTransactions => {
+                transactions::start(*workload, &context, processes).await?;
+            }
+            Workload::Conditional => conditional::start(&context, processes)?,
             Workload::Steady => {
                 Stream::steady(rate).start(&context, processes).await?;
             }

@@ -26,6 +26,8 @@ pub enum ClientKind {
     Text,
     /// One of Kafka's clients.
     Kafka,
+    /// A client of the harness for those of Kafka's requests that librdkafka does not send.
+    KafkaRequests,
     /// A producer without idempotence that does not wait for responses, and sends refused records again in order.
     Pipelined,
     /// The test harness, which injects faults and reads replicas.

@@ -2,6 +2,7 @@
 
 mod cut;
 mod half_open;
+mod late_end;
 mod limits;
 mod link;
 mod reset;

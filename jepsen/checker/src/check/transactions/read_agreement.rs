@@ -1,7 +1,7 @@
 //! **read-agreement.** All reads of committed records agree, whichever replica serves them: an offset has one value, a
 //! value has one offset, and no read skips a record that another one returns, unless compaction may have removed it.
 //!
-//! Source: the records that a replica returns depend only on its log, also after a restart, a rebuild or a compaction.
+//! Source: the records that a replica returns depend only on its log, even after a restart, a rebuild or a compaction.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
