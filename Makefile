@@ -456,7 +456,7 @@ sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in
 	@$(MAKE) sim-defects
 
 .PHONY: sim-defects
-sim-defects: sim-build ## Check that the simulation detects 25 planted defects
+sim-defects: sim-build ## Check that the simulation detects 34 planted defects
 	@$(SIM) defects $(SIM_ARGS)
 
 .PHONY: fuzz

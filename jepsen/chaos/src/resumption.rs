@@ -82,7 +82,7 @@ pub(crate) async fn wait_until_resumed(
 
 const fn work_in(workload: Workload) -> &'static [Work] {
     match workload {
-        Workload::Assigned | Workload::Compacted => &[Work::Produce, Work::Read],
+        Workload::Assigned | Workload::Compacted | Workload::Conditional => &[Work::Produce, Work::Read],
         Workload::Idempotent | Workload::Pipelined | Workload::Steady | Workload::Services => {
             &[Work::Produce]
         }
@@ -90,7 +90,7 @@ const fn work_in(workload: Workload) -> &'static [Work] {
         Workload::Jobs => &[Work::Produce, Work::AcquireJob],
         Workload::Kafka => &[Work::Produce, Work::ReadAsMember],
         Workload::Http => &[Work::PublishOverHttp],
-        Workload::Tail | Workload::Conditional => &[Work::Produce, Work::ReadTail],
+        Workload::Tail => &[Work::Produce, Work::ReadTail],
         Workload::Transactions => &[Work::Transact(ClientKind::Native), Work::ReadCommitted(ClientKind::Native)],
         Workload::KafkaTransactions => &[
             Work::Transact(ClientKind::Kafka),

@@ -74,10 +74,6 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::ForgetProducers | Defect::AppendDuplicates => &["duplicate", "idempotent-producer"],
         Defect::ForgetMessageIds => &["message-id"],
         Defect::ForgetOwners | Defect::IgnoreFence => &["guarded-write"],
-        Defect::EndAnyTransaction | Defect::FinishBeforeMarkers => {
-            &["aborted-read", "lost-write", "torn-transaction"]
-        }
-        Defect::CommitAbortedOffsets => &["committed-offset", "torn-transaction"],
         Defect::ForgetOffsets => &["committed-offset"],
         Defect::ForgetTokens | Defect::ReuseToken => &["fencing-token"],
         Defect::ServeRejected | Defect::TakeAnyOffset => {
@@ -86,11 +82,12 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::SnapshotOfLatest => &["dense", "replica-equality"],
         Defect::CommitUnfenced => &["old-generation"],
         Defect::DropDeletions => &["dense", "durable-reads", "int-poll-skip", "poll-skip"],
-        Defect::ServeAborted
-        | Defect::ServeOpen
-        | Defect::AppendAfterMarker
-        | Defect::ForgetTransactions
-        | Defect::CompactAborted => &["aborted-read", "torn-transaction"],
+        Defect::ServeAborted | Defect::ServeOpen | Defect::ForgetTransactions => &["uncommitted-read"],
+        Defect::EndAnyTransaction => &["torn-transaction", "uncommitted-read"],
+        Defect::FinishBeforeMarkers => &["lost-transaction", "torn-transaction"],
+        Defect::CompactAborted => &["lost-transaction", "read-agreement", "torn-transaction", "uncommitted-read"],
+        Defect::AppendAfterMarker => &["hanging-transaction"],
+        Defect::CommitAbortedOffsets => &["transaction-offsets"],
         Defect::IgnoreExpectedOffset => &["conditional-append"],
         Defect::OvertakeRefused => &["send-order"],
         Defect::ForeignClusterAccepted => &["invented-read", "survivor-changed"],
@@ -109,7 +106,25 @@ const fn scenario(defect: Defect) -> Scenario {
         Defect::EmptyDiskVotes | Defect::OldCopyTrusted | Defect::FormClusterAlone => {
             Scenario::LostMinority
         }
+        Defect::ServeAborted
+        | Defect::ServeOpen
+        | Defect::ForgetTransactions
+        | Defect::EndAnyTransaction
+        | Defect::FinishBeforeMarkers
+        | Defect::CompactAborted
+        | Defect::AppendAfterMarker
+        | Defect::CommitAbortedOffsets
+        | Defect::IgnoreExpectedOffset => Scenario::Transactions,
         _ => Scenario::Crashes,
+    }
+}
+
+/// Aborts and late messages reveal most defects of transactions without a fault, so their runs are shorter.
+fn faulty_ms(defect: Defect, usual_ms: u64) -> u64 {
+    if scenario(defect) == Scenario::Transactions && defect != Defect::ForgetTransactions {
+        usual_ms / 4
+    } else {
+        usual_ms
     }
 }
 
@@ -122,7 +137,7 @@ fn is_noticed(defect: Defect, arguments: &DefectsArguments) -> anyhow::Result<bo
     let task = |seed| Task {
         scenario: scenario(defect),
         seed,
-        faulty_ms: arguments.faulty_ms,
+        faulty_ms: faulty_ms(defect, arguments.faulty_ms),
         defect: Some(name),
     };
     let tasks = (1..=arguments.seeds).map(task).collect();

@@ -391,11 +391,10 @@ impl Run {
     /// Sends a request to a node without waiting for the response.
     pub(crate) fn ask_in_background(&self, node: Host, request: Request) {
         let (network, topic) = (self.network.clone(), self.topic());
-        let asking = async move {
+        self.clients.spawn(async move {
             let call = network.call(CLIENTS, node, topic, request);
             timeout(BACKGROUND_CALL_TIMEOUT, call).await
-        };
-        self.clients.spawn(asking);
+        });
     }
 
     fn recover_and_judge(&mut self) -> Report {
@@ -420,8 +419,7 @@ impl Run {
                 replicas: self.nodes.len(),
             },
         ]);
-        let history = self.record.history();
-        judge(&history, &contract)
+        judge(&self.record.history(), &contract)
     }
 
     /// Whether every group has a confirmed leader, and all replicas have caught up with it.

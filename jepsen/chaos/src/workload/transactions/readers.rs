@@ -40,13 +40,13 @@ async fn follow(context: WorkloadContext, client: Client, topic: LoadedTopic, in
         options.wait = WAIT;
         match client.fetch(options).await {
             Ok(fetched) => {
-                position = fetched.next;
                 reading.ok(CommittedRecords {
-                    start: Offset::new(fetched.start.get()),
+                    start: Offset::new(position.get()),
                     next: Offset::new(fetched.next.get()),
                     end: Offset::new(fetched.high_watermark.get()),
                     records: fetched.records.iter().map(seen_record).collect(),
                 });
+                position = fetched.next;
             }
             Err(error) => reading.error(&error),
         }

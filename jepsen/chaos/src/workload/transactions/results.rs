@@ -75,7 +75,9 @@ pub(super) async fn read_offset(
         group: group.to_string(),
         is_final,
     });
-    let offset = committed_offset(client, group).await;
+    let admin = client.admin();
+    let committed = admin.committed_offsets(group, &[]).await;
+    let offset = committed.map(|all| all.first().map(|found| Offset::new(found.offset.get())));
     reading.end_with(offset.as_ref().copied());
     offset.is_ok()
 }
