@@ -20,7 +20,9 @@ use crate::fault::FaultKind;
 use crate::final_phase::read_each;
 use crate::payload::decode;
 use crate::recorder::Recorder;
-use crate::workload::{REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, services, transactions};
+use crate::workload::{
+    REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, services, transactions,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A subscription reports its state every second. The first reports may be older than the last message.
@@ -64,7 +66,12 @@ pub(crate) async fn run(
     }
     for workload in [Workload::Transactions, Workload::KafkaTransactions] {
         if has(workload) {
-            Box::pin(transactions::read_results(workload, context, completion.deadline)).await?;
+            Box::pin(transactions::read_results(
+                workload,
+                context,
+                completion.deadline,
+            ))
+            .await?;
         }
     }
     if has(Workload::Capture) {

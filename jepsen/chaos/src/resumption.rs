@@ -82,7 +82,9 @@ pub(crate) async fn wait_until_resumed(
 
 const fn work_in(workload: Workload) -> &'static [Work] {
     match workload {
-        Workload::Assigned | Workload::Compacted | Workload::Conditional => &[Work::Produce, Work::Read],
+        Workload::Assigned | Workload::Compacted | Workload::Conditional => {
+            &[Work::Produce, Work::Read]
+        }
         Workload::Idempotent | Workload::Pipelined | Workload::Steady | Workload::Services => {
             &[Work::Produce]
         }
@@ -91,7 +93,11 @@ const fn work_in(workload: Workload) -> &'static [Work] {
         Workload::Kafka => &[Work::Produce, Work::ReadAsMember],
         Workload::Http => &[Work::PublishOverHttp],
         Workload::Tail => &[Work::Produce, Work::ReadTail],
-        Workload::Transactions => &[Work::Transact(ClientKind::Native), Work::ReadCommitted(ClientKind::Native)],
+        Workload::Transactions => &[
+            Work::Transact(ClientKind::Native),
+            Work::Transact(ClientKind::OneCall),
+            Work::ReadCommitted(ClientKind::Native),
+        ],
         Workload::KafkaTransactions => &[
             Work::Transact(ClientKind::Kafka),
             Work::Transact(ClientKind::KafkaRequests),

@@ -80,7 +80,11 @@ impl Network {
 
     /// As [`open`](Self::open), for Kafka's protocol without TLS. Some requests to end a transaction arrive late, after
     /// their clients have lost their connections.
-    pub fn open_for_kafka(&self, mut options: RouteOptions, late: LateEnds) -> Result<Route, OpenError> {
+    pub fn open_for_kafka(
+        &self,
+        mut options: RouteOptions,
+        late: LateEnds,
+    ) -> Result<Route, OpenError> {
         let (listener, address) = late_end::listen().map_err(|source| OpenError {
             from: options.from.clone(),
             to: options.to.clone(),

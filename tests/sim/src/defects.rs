@@ -82,10 +82,17 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::SnapshotOfLatest => &["dense", "replica-equality"],
         Defect::CommitUnfenced => &["old-generation"],
         Defect::DropDeletions => &["dense", "durable-reads", "int-poll-skip", "poll-skip"],
-        Defect::ServeAborted | Defect::ServeOpen | Defect::ForgetTransactions => &["uncommitted-read"],
+        Defect::ServeAborted | Defect::ServeOpen | Defect::ForgetTransactions => {
+            &["uncommitted-read"]
+        }
         Defect::EndAnyTransaction => &["torn-transaction", "uncommitted-read"],
         Defect::FinishBeforeMarkers => &["lost-transaction", "torn-transaction"],
-        Defect::CompactAborted => &["lost-transaction", "read-agreement", "torn-transaction", "uncommitted-read"],
+        Defect::CompactAborted => &[
+            "lost-transaction",
+            "read-agreement",
+            "torn-transaction",
+            "uncommitted-read",
+        ],
         Defect::AppendAfterMarker => &["hanging-transaction"],
         Defect::CommitAbortedOffsets => &["transaction-offsets"],
         Defect::IgnoreExpectedOffset => &["conditional-append"],

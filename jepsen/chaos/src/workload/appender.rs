@@ -105,7 +105,7 @@ fn produced(published: &Published) -> Produced {
     }
 }
 
-const fn place(published: &Published) -> Place {
+pub(super) const fn place(published: &Published) -> Place {
     Place {
         offset: Offset::new(published.offset.get()),
         is_duplicate: published.duplicate,

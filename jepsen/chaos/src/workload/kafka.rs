@@ -145,7 +145,12 @@ pub(super) async fn addresses(context: &WorkloadContext) -> anyhow::Result<Vec<S
 }
 
 impl Program {
-    pub(super) async fn start(context: &WorkloadContext, topic: &LoadedTopic, role: &str, option: &str) -> anyhow::Result<Self> {
+    pub(super) async fn start(
+        context: &WorkloadContext,
+        topic: &LoadedTopic,
+        role: &str,
+        option: &str,
+    ) -> anyhow::Result<Self> {
         let addresses = addresses(context).await?;
         let mut child = Command::new("python3")
             .args([
@@ -170,22 +175,22 @@ impl Program {
     }
 
     pub(super) async fn poll(&mut self, topic: &LoadedTopic) -> anyhow::Result<Fetched> {
-    let polled: Polled = self.ask(Value::Null).await?;
-    let partition = |index| topic.partition(PartitionIndex::new(index));
-    let mut fetched = Fetched {
-        rebalanced: polled.rebalanced.into_iter().map(partition).collect(),
-        ..Fetched::default()
-    };
-    for (index, offset, value) in polled.records {
-        let records = fetched.records.entry(partition(index)).or_default();
-        records.push(SeenRecord {
-            offset: Offset::new(offset),
-            value: decode(value.as_bytes()),
-            hash: None,
-        });
+        let polled: Polled = self.ask(Value::Null).await?;
+        let partition = |index| topic.partition(PartitionIndex::new(index));
+        let mut fetched = Fetched {
+            rebalanced: polled.rebalanced.into_iter().map(partition).collect(),
+            ..Fetched::default()
+        };
+        for (index, offset, value) in polled.records {
+            let records = fetched.records.entry(partition(index)).or_default();
+            records.push(SeenRecord {
+                offset: Offset::new(offset),
+                value: decode(value.as_bytes()),
+                hash: None,
+            });
+        }
+        Ok(fetched)
     }
-Ok(fetched)
-}
 
     pub(super) async fn ask<T: DeserializeOwned>(&mut self, question: Value) -> anyhow::Result<T> {
         self.input

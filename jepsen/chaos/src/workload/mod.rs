@@ -108,7 +108,13 @@ impl Workload {
 
     /// Including those that are not in [`Self::ALL`].
     pub fn known() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain([Self::Kafka, Self::Services, Self::Transactions, Self::KafkaTransactions, Self::Conditional])
+        Self::ALL.into_iter().chain([
+            Self::Kafka,
+            Self::Services,
+            Self::Transactions,
+            Self::KafkaTransactions,
+            Self::Conditional,
+        ])
     }
 
     /// The name on the command line, and of the topic.
@@ -170,7 +176,12 @@ impl Workload {
             Self::Conditional => 1,
             Self::Topics => 0,
             // These workloads create their own topics.
-            Self::Scheduled | Self::Capture | Self::Steady | Self::Services | Self::Transactions | Self::KafkaTransactions => 0,
+            Self::Scheduled
+            | Self::Capture
+            | Self::Steady
+            | Self::Services
+            | Self::Transactions
+            | Self::KafkaTransactions => 0,
         }
     }
 }

@@ -21,6 +21,8 @@ pub struct Operation {
 pub enum ClientKind {
     /// The public client library, over gRPC.
     Native,
+    /// The same, with each transaction in one call.
+    OneCall,
     Http,
     /// The text protocol.
     Text,

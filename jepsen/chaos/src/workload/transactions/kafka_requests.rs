@@ -40,7 +40,11 @@ pub(super) struct KafkaProducer {
 }
 
 impl KafkaProducer {
-    pub(super) async fn start(addresses: Vec<String>, topic: &str, id: &str) -> anyhow::Result<Self> {
+    pub(super) async fn start(
+        addresses: Vec<String>,
+        topic: &str,
+        id: &str,
+    ) -> anyhow::Result<Self> {
         let mut producer = Self {
             addresses,
             connection: None,
@@ -52,7 +56,9 @@ impl KafkaProducer {
         let request = wire::InitProducerIdRequest::default()
             .with_transactional_id(Some(producer.name.clone().into()))
             .with_transaction_timeout_ms(i32::try_from(TRANSACTION_TIMEOUT.as_millis())?);
-        let response = producer.ask(VERSION, &request, |found| Some(found.error_code)).await?;
+        let response = producer
+            .ask(VERSION, &request, |found| Some(found.error_code))
+            .await?;
         (producer.id, producer.epoch) = (response.producer_id, response.producer_epoch);
         Ok(producer)
     }
@@ -65,7 +71,14 @@ impl KafkaProducer {
         for (index, values) in partitions {
             let request = self.produce_request(index, &values)?;
             self.ask(PRODUCE_VERSION, &request, |found| {
-                Some(found.responses.first()?.partition_responses.first()?.error_code)
+                Some(
+                    found
+                        .responses
+                        .first()?
+                        .partition_responses
+                        .first()?
+                        .error_code,
+                )
             })
             .await?;
         }
@@ -93,7 +106,9 @@ impl KafkaProducer {
             .with_producer_id(self.id)
             .with_producer_epoch(self.epoch)
             .with_committed(commits);
-        let response = self.ask(VERSION, &request, |found| Some(found.error_code)).await?;
+        let response = self
+            .ask(VERSION, &request, |found| Some(found.error_code))
+            .await?;
         (self.id, self.epoch) = (response.producer_id, response.producer_epoch);
         Ok(())
     }
@@ -142,7 +157,11 @@ impl KafkaProducer {
                 if code == 0 {
                     return Ok(response);
                 }
-                ensure!(RETRIABLE.contains(&code), "request {} has the error {code}", Q::KEY);
+                ensure!(
+                    RETRIABLE.contains(&code),
+                    "request {} has the error {code}",
+                    Q::KEY
+                );
             }
             self.connection = None;
             sleep(RETRY_DELAY).await;

@@ -3,6 +3,7 @@
 //! both versions of Kafka's protocol, and the proxy delivers some of its requests `EndTxn` late.
 
 mod kafka_requests;
+mod one_call;
 mod producer;
 mod readers;
 mod results;
@@ -10,7 +11,10 @@ mod results;
 use std::time::Duration;
 
 use flotilla_checker::history::{GroupOffset, Offset, Transaction, TransactionRecord};
-use flotilla_client::{Client, GroupId, NewTopic, PartitionIndex, TopicName};
+use flotilla_client::{
+    Client, GroupId, GroupOffsets, NewTopic, PartitionIndex, PartitionName, ProducerRecord,
+    TopicName,
+};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::task::JoinSet;
@@ -62,7 +66,7 @@ fn topic_of(workload: Workload) -> anyhow::Result<LoadedTopic> {
 fn ids_of(workload: Workload) -> anyhow::Result<Vec<(GroupId, Interface)>> {
     let interfaces = match workload {
         Workload::KafkaTransactions => [Interface::Librdkafka, Interface::KafkaRequests],
-        _ => [Interface::Native; 2],
+        _ => [Interface::Native, Interface::OneCall],
     };
     let mut ids = Vec::new();
     for (number, interface) in interfaces.repeat(2).into_iter().enumerate() {
@@ -103,6 +107,24 @@ pub(super) async fn start(
     Ok(())
 }
 
+impl Writes {
+    fn into_native(
+        self,
+        topic: &TopicName,
+        group: &GroupId,
+    ) -> (Vec<ProducerRecord>, GroupOffsets) {
+        let name = PartitionName::new(topic.clone(), PartitionIndex::new(0));
+        let offset = flotilla_client::Offset::new(self.offset);
+        let records = self.records.into_iter();
+        let records = records
+            .map(|(index, value)| ProducerRecord::new(topic.clone(), value).partition(index));
+        (
+            records.collect(),
+            GroupOffsets::new(group, [(name, offset)]),
+        )
+    }
+}
+
 impl Seat {
     async fn run(mut self, mut pace: Pace) {
         let mut current = None;
@@ -117,7 +139,11 @@ impl Seat {
         if let Some(mut producer) = current {
             let (pending, writes) = self.begin();
             let written = producer.write(writes).await;
-            pending.failed(if written.is_ok() { "abandoned" } else { "a write failed" });
+            pending.failed(if written.is_ok() {
+                "abandoned"
+            } else {
+                "a write failed"
+            });
         }
     }
 
@@ -151,7 +177,7 @@ impl Seat {
                 }
                 None
             }
-            3..=7 => {
+            3..=7 if self.interface != Interface::OneCall => {
                 let successor = self.start_producer().await;
                 if successor.is_some() && producer.end(true).await.is_ok() {
                     // The transaction is aborted, so the checks report that it is lost.

@@ -2,20 +2,20 @@
 
 use anyhow::bail;
 use flotilla_checker::history::ClientKind;
-use flotilla_client::{
-    GroupId, GroupOffsets, Offset, PartitionIndex, PartitionName, ProducerRecord, TopicName,
-    Transactions,
-};
+use flotilla_client::{GroupId, TopicName, Transactions};
 use serde_json::{Value, json};
 
 use super::kafka_requests::KafkaProducer;
+use super::one_call::OneCall;
 use super::{TRANSACTION_TIMEOUT, Writes};
 use crate::workload::context::{LoadedTopic, WorkloadContext};
 use crate::workload::kafka::{Program, addresses};
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Interface {
     Native,
+    /// Each transaction has its own id, so nothing fences it.
+    OneCall,
     /// Version 1 of Kafka's protocol.
     Librdkafka,
     /// Version 2.
@@ -24,6 +24,7 @@ pub(super) enum Interface {
 
 pub(super) enum Producer {
     Native(Box<NativeProducer>),
+    OneCall(Box<OneCall>),
     Librdkafka(Box<Program>),
     KafkaRequests(Box<KafkaProducer>),
 }
@@ -38,6 +39,7 @@ impl Interface {
     pub(super) const fn client_kind(self) -> ClientKind {
         match self {
             Self::Native => ClientKind::Native,
+            Self::OneCall => ClientKind::OneCall,
             Self::Librdkafka => ClientKind::Kafka,
             Self::KafkaRequests => ClientKind::KafkaRequests,
         }
@@ -66,6 +68,13 @@ impl Producer {
                     group: id.clone(),
                 }))
             }
+            Interface::OneCall => Self::OneCall(Box::new(OneCall {
+                client: context.client()?,
+                topic: topic.name.clone(),
+                group: id.clone(),
+                stop: context.stop().clone(),
+                writes: None,
+            })),
             Interface::Librdkafka => {
                 let mut program = Program::start(context, topic, "transact", id.as_str()).await?;
                 let timeout_ms = u32::try_from(TRANSACTION_TIMEOUT.as_millis())?;
@@ -86,6 +95,10 @@ impl Producer {
     pub(super) async fn write(&mut self, writes: Writes) -> anyhow::Result<()> {
         match self {
             Self::Native(producer) => Box::pin(producer.write(writes)).await,
+            Self::OneCall(producer) => {
+                producer.writes = Some(writes);
+                Ok(())
+            }
             Self::Librdkafka(program) => {
                 let mut records = Vec::new();
                 for (index, value) in writes.records {
@@ -100,8 +113,12 @@ impl Producer {
 
     pub(super) async fn end(&mut self, commits: bool) -> anyhow::Result<()> {
         match self {
-            Self::Native(producer) if commits => Ok(Box::pin(producer.transactions.commit()).await?),
+            Self::Native(producer) if commits => {
+                Ok(Box::pin(producer.transactions.commit()).await?)
+            }
             Self::Native(producer) => Ok(producer.transactions.abort().await?),
+            Self::OneCall(producer) if commits => Box::pin(producer.commit()).await,
+            Self::OneCall(_) => Ok(()),
             Self::Librdkafka(program) => execute(program, json!({ "commit": commits })).await,
             Self::KafkaRequests(producer) => producer.end(commits).await,
         }
@@ -111,13 +128,11 @@ impl Producer {
 impl NativeProducer {
     async fn write(&mut self, writes: Writes) -> anyhow::Result<()> {
         self.transactions.begin().await?;
-        for (index, value) in writes.records {
-            let record = ProducerRecord::new(self.topic.clone(), value).partition(index);
+        let (records, offsets) = writes.into_native(&self.topic, &self.group);
+        for record in records {
             self.transactions.send(record).await?;
         }
         self.transactions.flush().await?;
-        let name = PartitionName::new(self.topic.clone(), PartitionIndex::new(0));
-        let offsets = GroupOffsets::new(&self.group, [(name, Offset::new(writes.offset))]);
         Ok(self.transactions.commit_offsets(offsets).await?)
     }
 }

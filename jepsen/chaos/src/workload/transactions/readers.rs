@@ -21,12 +21,22 @@ pub(super) fn start(
     processes: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
     for index in topic.indexes() {
-        processes.spawn(follow(context.clone(), context.client()?, topic.clone(), index));
+        processes.spawn(follow(
+            context.clone(),
+            context.client()?,
+            topic.clone(),
+            index,
+        ));
     }
     Ok(())
 }
 
-async fn follow(context: WorkloadContext, client: Client, topic: LoadedTopic, index: PartitionIndex) {
+async fn follow(
+    context: WorkloadContext,
+    client: Client,
+    topic: LoadedTopic,
+    index: PartitionIndex,
+) {
     let log = context.process(ClientKind::Native);
     let mut pace = Pace::every(PERIOD, context.stop());
     let mut position = flotilla_client::Offset::ZERO;

@@ -7,8 +7,8 @@ use flotilla_checker::history::{
     TransactionRecord,
 };
 use flotilla_client::{
-    Client, ClientError, FetchOptions, GroupId, NodeId, OffsetSpec, PartitionIndex,
-    ProducerRecord, Publication,
+    Client, ClientError, FetchOptions, GroupId, NodeId, OffsetSpec, PartitionIndex, ProducerRecord,
+    Publication,
 };
 use tokio::time::{Instant, sleep};
 
@@ -124,7 +124,9 @@ impl Results {
             let records = self.read_replica(index, node, end).await?;
             let request = CommittedRead {
                 partition: self.topic.partition(index),
-                final_of: Some(NodeNumber::new(u32::try_from(node.get()).unwrap_or(u32::MAX))),
+                final_of: Some(NodeNumber::new(
+                    u32::try_from(node.get()).unwrap_or(u32::MAX),
+                )),
             };
             self.log.begin_at(invoked_at, request).ok(records);
         }
@@ -149,7 +151,9 @@ impl Results {
             let mut options = FetchOptions::new(self.topic.name.clone(), index, start);
             (options.records_max, options.replica) = (FETCH_RECORDS, Some(node));
             let fetched = self.client.fetch(options).await?;
-            found.records.extend(fetched.records.iter().map(seen_record));
+            found
+                .records
+                .extend(fetched.records.iter().map(seen_record));
             let next = Offset::new(fetched.next.get());
             if next > found.next {
                 found.next = next;
