@@ -230,12 +230,14 @@ impl Producer {
     }
 }
 
-/// Returns the offset after the first batch, which can be empty.
+/// Returns the offset after the first batch, which can be a control batch.
 fn take_batch(batches: &mut Bytes, values: &mut Vec<String>) -> i64 {
     let length = 12 + (&batches[8..]).get_u32() as usize;
     let bytes = batches.split_to(length);
     let last = (&bytes[..]).get_i64() + i64::from((&bytes[23..]).get_i32());
-    if (&bytes[57..]).get_i32() > 0 {
+    let record_count = (&bytes[57..]).get_i32();
+    assert!(record_count > 0, "kafkajs advances only by records");
+    if bytes[22] & CONTROL == 0 {
         for record in RecordBatch::parse(bytes).unwrap().records().unwrap() {
             values.push(String::from_utf8(record.value.unwrap().to_vec()).unwrap());
         }

@@ -36,7 +36,7 @@ pub mod varint;
 pub use builder::BatchBuilder;
 pub use compaction::StoredRecord;
 pub use compression::Compression;
-pub use empty_batch::empty_batch;
+pub use empty_batch::{abort_batch, empty_batch};
 pub use error::{BatchError, RecordError};
 pub use header::{BatchFormat, BatchProducer, TimestampType};
 pub use record::{Header, Record};

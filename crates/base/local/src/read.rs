@@ -62,6 +62,8 @@ pub struct ReadResult {
     pub batches: Vec<Bytes>,
     /// The new position. It is after the end of the last batch if removed or aborted records follow that.
     pub next: Offset,
+    /// The position has advanced without a batch, in a partition that has been part of a transaction.
+    pub may_have_skipped_aborted: bool,
     pub log: LogOffsets,
     /// There is no majority, so this replica may be behind.
     pub is_copy: bool,

@@ -57,6 +57,11 @@ impl Partition {
         self.propose_command(&command, now).await.map(drop)
     }
 
+    /// Whether the partition has ever been part of a transaction.
+    pub fn has_transactions(&self) -> bool {
+        self.cell.with_state(PartitionState::has_transactions)
+    }
+
     /// The transactions that are open on this replica.
     pub fn open_transactions(&self) -> BTreeMap<ProducerId, OpenTransaction> {
         self.cell

@@ -4,7 +4,6 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use flotilla_batch::{BatchFormat, RecordBatch};
-use flotilla_state::partition::PartitionState;
 use flotilla_types::{Defect, Offset, Timestamp};
 use futures::future::BoxFuture;
 
@@ -112,7 +111,7 @@ impl Isolation {
         mut offset: Offset,
     ) -> BoxFuture<'_, Result<Option<(Offset, Timestamp)>, ReadError>> {
         Box::pin(async move {
-            if !partition.cell.with_state(PartitionState::has_transactions) {
+            if !partition.has_transactions() {
                 return partition.first_record(offset).await;
             }
             let mut cursor = None;

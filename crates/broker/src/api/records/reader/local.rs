@@ -118,7 +118,9 @@ impl LocalReader {
             Isolation::Uncommitted if ends.stable == ends.high_watermark => high_watermark,
             Isolation::Uncommitted => ends.stable,
         };
+        let is_gap = batches.is_empty() && self.position > start;
         Ok(ReadResult {
+            may_have_skipped_aborted: is_gap && self.partition.has_transactions(),
             batches,
             next: self.position,
             log: LogOffsets {

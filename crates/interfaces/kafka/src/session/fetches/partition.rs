@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_batch::empty_batch;
+use flotilla_batch::{abort_batch, empty_batch};
 use flotilla_client::{ApiError, ClientError, Offset, PartitionIndex, Principal, TopicName};
 use flotilla_local::{
     LocalBroker, LogOffsets, PartitionReader, ReadIsolation, ReadLimits, ReadResult, ReadTarget,
@@ -154,8 +154,8 @@ impl FetchPartition {
     ) -> bool {
         if let Some(open) = &mut self.open {
             match open.reader.read(limits).await {
-                Ok(read) => {
-                    self.fetched.add(open.position, read.next, read.batches);
+                Ok(mut read) => {
+                    self.fetched.add(open.position, &mut read);
                     (open.position, open.log, open.is_copy) = (read.next, read.log, read.is_copy);
                     open.read_at = Instant::now();
                     if open.watch.has_changed() || self.fetched.bytes > 0 {
@@ -177,8 +177,8 @@ impl FetchPartition {
             Err(error) => Err(error),
         };
         match opened {
-            Ok((reader, start, read)) => {
-                self.fetched.add(start, read.next, read.batches);
+            Ok((reader, start, mut read)) => {
+                self.fetched.add(start, &mut read);
                 self.open = Some(Open {
                     watch: watches.add(reader.changed()),
                     reader,
@@ -215,12 +215,16 @@ impl FetchPartition {
 }
 
 impl Fetched {
-    /// Adds the result of a read from `start` to `next`.
-    fn add(&mut self, start: Offset, next: Offset, mut batches: Vec<Bytes>) {
-        // Clients advance only by batches, so they get an empty one for offsets at the end that are aborted, or that
-        // compaction has removed.
-        if batches.is_empty() && next > start {
-            batches.push(empty_batch(start, next.distance_from(start)));
+    /// Takes the batches of a read from `start` on.
+    fn add(&mut self, start: Offset, read: &mut ReadResult) {
+        let mut batches = std::mem::take(&mut read.batches);
+        // Clients advance only by batches, so they get one for offsets that are aborted, or that compaction has removed.
+        if batches.is_empty() && read.next > start {
+            // Old clients take control records for messages, so they appear only where Kafka has them too.
+            batches.push(match read.may_have_skipped_aborted {
+                true => abort_batch(Offset::new(read.next.get() - 1)),
+                false => empty_batch(start, read.next.distance_from(start)),
+            });
         }
         self.bytes += batches.iter().map(Bytes::len).sum::<usize>();
         if self.batches.is_empty() {
