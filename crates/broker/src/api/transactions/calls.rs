@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status};
 use super::TransactionService;
 use super::led_id::LedId;
 use super::refusal::TransactionError;
+use super::service::check_support;
 use super::subjects::{ById, ByNumber, read_id, read_number};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, Local, LocalCall, ToCoordinator};
@@ -25,6 +26,9 @@ impl Call for internal::CheckSupportRequest {
     type Service = TransactionService;
     type Response = internal::CheckSupportResponse;
     type Route = Local;
+
+    // Every new connection of a Kafka client asks.
+    const CHECKS_AVAILABLE: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Anyone
@@ -45,7 +49,7 @@ impl LocalCall for internal::CheckSupportRequest {
         service: &TransactionService,
         _: Origin,
     ) -> Result<Self::Response, ApiError> {
-        service.require_support().await?;
+        check_support(&service.node)?;
         Ok(internal::CheckSupportResponse {})
     }
 }

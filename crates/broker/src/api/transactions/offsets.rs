@@ -19,7 +19,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::TransactionService;
-use super::service::read_verdict;
+use super::service::{check_support, read_verdict};
 use super::subjects::{ByGroup, read_id};
 use crate::api::kafka_messages::{
     commit_change, partition_messages, read_claim, read_commit, refusal_message,
@@ -243,6 +243,13 @@ impl Call for internal::ListPendingOffsetsRequest {
     type Service = TransactionService;
     type Response = internal::ListPendingOffsetsResponse;
     type Route = ToCoordinator;
+
+    // Consumers ask whenever they read their offsets, also during an upgrade.
+    const CHECKS_AVAILABLE: bool = false;
+
+    fn validate(&self, node: &Node) -> Result<(), ApiError> {
+        check_support(node)
+    }
 
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Describe, Resource::Group(&self.group_id))

@@ -95,17 +95,24 @@ impl TransactionService {
         Ok(response.commits.map(read_verdict))
     }
 
-    /// Fails while some nodes run an earlier release, with an error that clients do not retry.
+    /// Like `check_support`, but waits briefly: a new cluster raises its level only when its last founder has joined.
     pub(crate) async fn require_support(&self) -> Result<(), ApiError> {
-        let node = &self.node;
-        if node.state().format_level() >= LEVEL || node.settled_format_level().await >= LEVEL {
-            return Ok(());
+        if check_support(&self.node).is_err() {
+            self.node.await_format_level(LEVEL).await;
         }
-        let message =
-            "not all nodes support transactions yet: upgrade the nodes of the earlier release";
-        let error = ApiError::new(ErrorCode::ConfigInvalid, message);
-        Err(error.with_reason(ErrorReason::TransactionsUnsupported))
+        check_support(&self.node)
     }
+}
+
+/// Fails while some nodes run an earlier release, with an error that clients do not retry.
+pub(super) fn check_support(node: &Node) -> Result<(), ApiError> {
+    if node.state().format_level() >= LEVEL {
+        return Ok(());
+    }
+    let message =
+        "not all nodes support transactions yet: upgrade the nodes of the earlier release";
+    let error = ApiError::new(ErrorCode::ConfigInvalid, message);
+    Err(error.with_reason(ErrorReason::TransactionsUnsupported))
 }
 
 impl ApiService for TransactionService {

@@ -41,6 +41,8 @@ pub(crate) trait Call: Sized + Send + 'static {
 
     /// Whether the call is refused if a node of another cluster has sent it.
     const CHECKS_CLUSTER: bool = true;
+    /// Whether [`ApiService::check_available`] applies. A call that must not wait for it makes its own check.
+    const CHECKS_AVAILABLE: bool = true;
 
     /// Who may make the call. It is checked on every node that the call passes.
     fn access(&self) -> Access<'_>;
