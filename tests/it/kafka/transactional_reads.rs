@@ -6,12 +6,15 @@ use flotilla_batch::RecordBatch;
 use flotilla_client::{
     Client, ConsumerConfig, GroupId, Offset, OffsetSpec, PartitionName, TopicName, Until,
 };
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::endpoint::Endpoint;
 use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::fetch_client::FetchClient;
 
 use super::protocol::start;
 use super::transactional_producer::{NEWEST, Producer};
+use crate::push::delivery::{subscription, wait_for_state};
 use crate::support::raw_api::{RawNode, record_request};
 use crate::support::topics::{FIRST, create, name};
 
@@ -92,4 +95,38 @@ async fn native_readers_get_committed_records_only() {
     let committed = admin.commit_offsets(&group, &offsets).await.unwrap();
     assert!(committed.iter().all(|(_, outcome)| outcome.is_ok()));
     assert_eq!(admin.group_lag(&group).await.unwrap()[0].records, Some(0));
+}
+
+/// Goal: a subscription skips aborted records, and counts them neither as expired nor as lag.
+#[tokio::test(flavor = "multi_thread")]
+async fn push_delivers_committed_records_only() {
+    let cluster = Cluster::start_with(ClusterOptions {
+        node_count: 1,
+        settings: vec![
+            ("listen.kafka", String::new()),
+            ("outbound.allowed_networks", "\"127.0.0.0/8\"".to_owned()),
+        ],
+    })
+    .await;
+    let (client, topic) = (cluster.client().await, name("ledger"));
+    create(&client, &topic, 1, 1).await;
+    let node = &cluster.nodes()[0];
+    let mut producer = Producer::start(&node.kafka_address(), "ledger", NEWEST).await;
+    for value in ["first", "second"] {
+        assert_eq!(producer.send(0, value).await, 0);
+        assert_eq!(producer.commit().await, 0);
+        assert_eq!(producer.send(0, "aborted").await, 0);
+        assert_eq!(producer.abort().await, 0);
+    }
+
+    let endpoint = Endpoint::accepting().await;
+    let new = subscription("hook", &topic, &endpoint, &[]);
+    client.admin().create_subscription(new).await.unwrap();
+    wait_for_state(&client, "hook", "without lag", |state| {
+        state.delivered == 2 && state.lag_messages == 0
+    })
+    .await;
+    let accepted: Vec<String> = endpoint.accepted().into_keys().collect();
+    assert_eq!(accepted, ["first", "second"]);
+    assert!(!node.log().contains("past their retention"));
 }

@@ -5,6 +5,7 @@ use flotilla_client::Client;
 use flotilla_harness::cluster::Cluster;
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
+use flotilla_harness::replicas::leader_of;
 use futures::FutureExt;
 use futures::future::join_all;
 use kafka_protocol::messages as wire;
@@ -21,7 +22,7 @@ use super::transactional_producer::{
     COMMITTED, CONTROL, NEWEST, Producer, TIMEOUT, TRANSACTIONAL, UNCOMMITTED,
 };
 use crate::security::access::Guarded;
-use crate::support::topics::{create, name};
+use crate::support::topics::{FIRST, create, name};
 
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const ILLEGAL_GENERATION: i16 = 22;
@@ -334,6 +335,7 @@ async fn send_wrong_requests(node: &Node) {
 }
 
 /// Goal: an open transaction is listed by one node, survives the loss of all nodes, and can be committed through any of them.
+/// A commit that has not reached its partition survives too.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_transaction_is_committed_after_a_restart() {
     let mut cluster = start(3).await;
@@ -360,6 +362,44 @@ async fn an_open_transaction_is_committed_after_a_restart() {
     commit_on_a_new_connection(&mut producer, &cluster.nodes()[2].kafka_address()).await;
     let records = crate::push::delivery::read(&cluster.client().await, &name("orders")).await;
     assert_eq!(records.len(), 1);
+
+    phase("a restart between the verdict and its marker");
+    Box::pin(restart_before_the_marker(&mut cluster)).await;
+}
+
+async fn restart_before_the_marker(cluster: &mut Cluster) {
+    let (client, topic) = (cluster.client().await, name("single"));
+    create(&client, &topic, 1, 1).await;
+    let holder = leader_of(&cluster.wait_for_leaders(&client).await, &topic, FIRST).unwrap();
+    let other = cluster.nodes().iter().find(|node| node.id() != holder);
+    let other = other.unwrap().kafka_address();
+    let address = cluster.node(holder).kafka_address();
+    let mut producer = Producer::start(&address, "single", NEWEST).await;
+    until("the record is stored", TIMEOUT, async || {
+        (producer.send(0, "decided").await == 0).then_some(())
+    })
+    .await;
+
+    cluster.node_mut(holder).kill();
+    producer.connection = Connection::open(&other).await;
+    let mut observer = Connection::open(&other).await;
+    let decided = until("the verdict is stored", TIMEOUT, async || {
+        let state = describe(&mut observer, "single").await.transaction_state;
+        (state.as_str() == "PrepareCommit").then_some(())
+    });
+    tokio::select! {
+        error = producer.commit() => panic!("the commit has ended with {error} before its marker"),
+        () = decided => {}
+    }
+
+    cluster.kill_all();
+    cluster.start_all().await;
+    let client = cluster.client().await;
+    until("the commit is completed", TIMEOUT, async || {
+        let records = crate::push::delivery::read(&client, &topic).await;
+        (records.len() == 1).then_some(())
+    })
+    .await;
 }
 
 /// Goal: tools find, describe and abort the transactions of their own team, and another team can do nothing with them.
