@@ -28,6 +28,7 @@ const FILES: [&str; 30] = [
     "flotilla/v1/transactions.proto",
     "flotilla/internal/v1/caller.proto",
     "flotilla/internal/v1/history.proto",
+    "flotilla/internal/v1/kafka_admin.proto",
     "flotilla/internal/v1/kafka_groups.proto",
     "flotilla/internal/v1/markers.proto",
     "flotilla/internal/v1/metadata_link.proto",

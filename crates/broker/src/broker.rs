@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_identity::{IssuersError, ScramKey};
 use flotilla_local::LocalBroker;
@@ -133,6 +134,11 @@ impl Broker {
             Some(authenticator) => Ok(authenticator.identify(credentials).await?.0),
             None => Ok(Principal::anonymous()),
         }
+    }
+
+    /// The time until a token expires. `None` if it does not, or if it is not valid.
+    pub async fn time_left(&self, token: &str) -> Option<Duration> {
+        self.node.authenticator.as_ref()?.time_left(token).await
     }
 
     /// Whether the caller may use the reserves of connections and memory.

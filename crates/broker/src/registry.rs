@@ -4,6 +4,7 @@
 
 use flotilla_protocol::ProduceRoute;
 use flotilla_protocol::internal::v1 as internal;
+use flotilla_protocol::internal::v1::kafka_admin_server::{KafkaAdmin, KafkaAdminServer};
 use flotilla_protocol::internal::v1::kafka_groups_server::{KafkaGroups, KafkaGroupsServer};
 use flotilla_protocol::internal::v1::kafka_transactions_server::{
     KafkaTransactions, KafkaTransactionsServer,
@@ -51,6 +52,7 @@ use crate::api::cluster::ClusterService;
 use crate::api::connectors::ConnectorService;
 use crate::api::groups::GroupService;
 use crate::api::jobs::JobService;
+use crate::api::kafka_admin::KafkaAdminService;
 use crate::api::manifests::ManifestService;
 use crate::api::metadata::{MetadataLinkService, MetadataService};
 use crate::api::owners::OwnerService;
@@ -321,6 +323,14 @@ services! {
         fn reply_to_call(v1::ReplyToCallRequest) -> v1::ReplyToCallResponse;
         fn report_service_traffic(v1::ReportServiceTrafficRequest) -> v1::ReportServiceTrafficResponse;
         fn get_service_graph(v1::GetServiceGraphRequest) -> v1::GetServiceGraphResponse;
+    }
+
+    KafkaAdmin in KafkaAdminServer for Interfaces, KafkaAdminService = |api| KafkaAdminService::new(api.node.clone()) => {
+        fn get_metadata_version(internal::GetMetadataVersionRequest) -> internal::GetMetadataVersionResponse;
+        fn list_scram_users(internal::ListScramUsersRequest) -> internal::ListScramUsersResponse;
+        fn change_password(internal::ChangePasswordRequest) -> internal::ChangePasswordResponse;
+        fn list_group_settings(internal::ListGroupSettingsRequest) -> internal::ListGroupSettingsResponse;
+        fn configure_group(internal::ConfigureGroupRequest) -> internal::ConfigureGroupResponse;
     }
 
     KafkaGroups in KafkaGroupsServer for Interfaces, GroupService = |api| api.groups.clone() => {

@@ -43,5 +43,7 @@ pub use issuers::{Issuers, IssuersError};
 pub use key_set::{KeySet, KeySetError};
 pub use refused::{ClaimFault, TokenRefused};
 pub use sanitized::SanitizedText;
-pub use scram::{ScramChallenge, ScramError, ScramKey, ScramMechanism, ScramRequest};
+pub use scram::{
+    ScramChallenge, ScramError, ScramKey, ScramMechanism, ScramRequest, ScramVerifier,
+};
 pub use verified_token::VerifiedToken;

@@ -1,4 +1,4 @@
-//! The server's side of SASL SCRAM (RFC 5802, RFC 7677), with an API key as the password.
+//! The server's side of SASL SCRAM (RFC 5802, RFC 7677), with an API key or the password of a user.
 //!
 //! ```text
 //!   client-first ──► ScramRequest::parse ── challenge ──► server-first
@@ -9,6 +9,7 @@
 
 use std::fmt;
 use std::num::NonZeroU32;
+use std::ops::RangeInclusive;
 
 use aws_lc_rs::{constant_time, digest, hmac, pbkdf2, rand};
 use base64::Engine;
@@ -19,6 +20,9 @@ use crate::{ApiKey, ApiKeyId};
 
 /// The minimum that clients accept. More would add nothing to the 256 random bits of a key.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("invariant: it is not zero");
+/// What Kafka accepts for the password of a user.
+const USER_ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
+const SALT_BYTES: RangeInclusive<usize> = 1..=256;
 const NONCE_BYTES: usize = 18;
 /// The first message is kept until the second one arrives.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
@@ -29,13 +33,21 @@ pub enum ScramMechanism {
     Sha512,
 }
 
-/// What a server stores to check an API key with SCRAM. It is not sufficient to authenticate.
-#[derive(Clone, PartialEq, Eq)]
+/// What a server stores to check an API key or a user with SCRAM. It is not sufficient to authenticate.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScramKey {
-    /// The salt.
-    id: ApiKeyId,
-    /// `StoredKey` and `ServerKey` for SHA-256, and then for SHA-512.
-    digests: Box<[u8; Self::DIGESTS_BYTES]>,
+    /// At most one for each mechanism.
+    verifiers: Vec<ScramVerifier>,
+}
+
+/// Checks one password with one mechanism.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ScramVerifier {
+    mechanism: ScramMechanism,
+    iterations: u32,
+    salt: Box<[u8]>,
+    /// `StoredKey`, followed by `ServerKey`.
+    digests: Box<[u8]>,
 }
 
 /// The first message of a client.
@@ -51,9 +63,8 @@ pub struct ScramRequest {
 /// An exchange that waits for the proof of the client.
 #[derive(Debug)]
 pub struct ScramChallenge {
-    mechanism: ScramMechanism,
     request: ScramRequest,
-    key: ScramKey,
+    verifier: ScramVerifier,
     nonce: String,
     message: String,
 }
@@ -65,8 +76,16 @@ pub enum ScramError {
     Malformed,
     #[error("SCRAM with channel binding is not supported")]
     ChannelBinding,
-    #[error("the password is not the API key of this name")]
+    #[error(
+        "the password is wrong: it is not the API key of this name, or the password of this user"
+    )]
     WrongPassword,
+    #[error("the user has no password for this mechanism")]
+    OtherMechanism,
+    #[error(
+        "a password needs 4096 to 16384 iterations, a salt of 1 to 256 bytes, and the hash of its mechanism"
+    )]
+    Unacceptable,
 }
 
 impl ScramMechanism {
@@ -77,6 +96,27 @@ impl ScramMechanism {
         match self {
             Self::Sha256 => "SCRAM-SHA-256",
             Self::Sha512 => "SCRAM-SHA-512",
+        }
+    }
+
+    /// The number in Kafka's protocol. Passwords are stored under it.
+    pub const fn number(self) -> u8 {
+        match self {
+            Self::Sha256 => 1,
+            Self::Sha512 => 2,
+        }
+    }
+
+    pub fn with_number(number: u32) -> Option<Self> {
+        Self::ALL
+            .into_iter()
+            .find(|one| u32::from(one.number()) == number)
+    }
+
+    const fn hash_bytes(self) -> usize {
+        match self {
+            Self::Sha256 => 32,
+            Self::Sha512 => 64,
         }
     }
 
@@ -101,10 +141,15 @@ impl ScramMechanism {
             Self::Sha256 => pbkdf2::PBKDF2_HMAC_SHA256,
             Self::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
         };
-        let mut salted = Zeroizing::new(vec![0; self.hmac().digest_algorithm().output_len()]);
+        let mut salted = Zeroizing::new(vec![0; self.hash_bytes()]);
         pbkdf2::derive(algorithm, ITERATIONS, salt, password, &mut salted);
-        let stored_key = self.hash(self.sign(&salted, b"Client Key").as_ref());
-        let server_key = self.sign(&salted, b"Server Key");
+        self.digests(&salted)
+    }
+
+    /// The same from a `SaltedPassword`.
+    fn digests(self, salted: &[u8]) -> Vec<u8> {
+        let stored_key = self.hash(self.sign(salted, b"Client Key").as_ref());
+        let server_key = self.sign(salted, b"Server Key");
         [stored_key.as_ref(), server_key.as_ref()].concat()
     }
 }
@@ -118,33 +163,108 @@ impl ScramKey {
             mechanism.derive(key.reveal().as_bytes(), id.as_str().as_bytes())
         };
         let digests = ScramMechanism::ALL.map(derive).concat();
-        Self::from_parts(id, &digests).expect("invariant: digests have fixed lengths")
+        Self::from_parts(&id, &digests).expect("invariant: digests have fixed lengths")
     }
 
-    /// `None` if these are not the [`digests`](Self::digests) of a key.
-    pub fn from_parts(id: ApiKeyId, digests: &[u8]) -> Option<Self> {
-        let digests = Box::new(digests.try_into().ok()?);
-        Some(Self { id, digests })
-    }
-
-    /// The bytes to store beside the id of the key.
-    pub fn digests(&self) -> &[u8] {
-        &self.digests[..]
-    }
-
-    /// `StoredKey` and `ServerKey`.
-    fn keys(&self, mechanism: ScramMechanism) -> (&[u8], &[u8]) {
-        let (short, long) = self.digests.split_at(2 * 32);
-        match mechanism {
-            ScramMechanism::Sha256 => short.split_at(32),
-            ScramMechanism::Sha512 => long.split_at(64),
+    /// For an API key, whose id is the salt. `None` if these are not the [`digests`](Self::digests) of a key.
+    pub fn from_parts(id: &ApiKeyId, digests: &[u8]) -> Option<Self> {
+        if digests.len() != Self::DIGESTS_BYTES {
+            return None;
         }
+        let (short, long) = digests.split_at(2 * ScramMechanism::Sha256.hash_bytes());
+        let parts = ScramMechanism::ALL.into_iter().zip([short, long]);
+        let verifiers = parts.map(|(mechanism, digests)| ScramVerifier {
+            mechanism,
+            iterations: ITERATIONS.get(),
+            salt: id.as_str().as_bytes().into(),
+            digests: digests.into(),
+        });
+        Some(Self::of_user(verifiers.collect()))
+    }
+
+    pub fn of_user(verifiers: Vec<ScramVerifier>) -> Self {
+        Self { verifiers }
+    }
+
+    /// The bytes to store beside the id of an API key.
+    pub fn digests(&self) -> Vec<u8> {
+        let verifiers = self.verifiers.iter();
+        verifiers
+            .flat_map(|one| one.digests.iter().copied())
+            .collect()
+    }
+
+    pub fn verifiers(&self) -> &[ScramVerifier] {
+        &self.verifiers
+    }
+
+    /// Whether this key still has all that a client has proved.
+    pub fn includes(&self, proven: &Self) -> bool {
+        let mut verifiers = proven.verifiers.iter();
+        !proven.verifiers.is_empty() && verifiers.all(|one| self.verifiers.contains(one))
     }
 }
 
-impl fmt::Debug for ScramKey {
+impl ScramVerifier {
+    /// From what Kafka's tools send: they never send the password itself.
+    ///
+    /// # Errors
+    ///
+    /// The number of iterations or a length is out of range.
+    pub fn new(
+        mechanism: ScramMechanism,
+        iterations: u32,
+        salt: &[u8],
+        salted_password: &[u8],
+    ) -> Result<Self, ScramError> {
+        if !USER_ITERATIONS.contains(&iterations)
+            || !SALT_BYTES.contains(&salt.len())
+            || salted_password.len() != mechanism.hash_bytes()
+        {
+            return Err(ScramError::Unacceptable);
+        }
+        Ok(Self {
+            mechanism,
+            iterations,
+            salt: salt.into(),
+            digests: mechanism.digests(salted_password).into(),
+        })
+    }
+
+    /// The bytes to store. Their layout must never change.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        [
+            &self.iterations.to_be_bytes()[..],
+            &self.digests[..],
+            &self.salt[..],
+        ]
+        .concat()
+    }
+
+    /// Reads the output of [`to_bytes`](Self::to_bytes).
+    pub fn from_bytes(mechanism: ScramMechanism, bytes: &[u8]) -> Option<Self> {
+        let (iterations, rest) = bytes.split_first_chunk::<4>()?;
+        let (digests, salt) = rest.split_at_checked(2 * mechanism.hash_bytes())?;
+        Some(Self {
+            mechanism,
+            iterations: u32::from_be_bytes(*iterations),
+            salt: salt.into(),
+            digests: digests.into(),
+        })
+    }
+
+    pub const fn mechanism(&self) -> ScramMechanism {
+        self.mechanism
+    }
+
+    pub const fn iterations(&self) -> u32 {
+        self.iterations
+    }
+}
+
+impl fmt::Debug for ScramVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ScramKey({}…)", self.id)
+        write!(f, "{}(hidden)", self.mechanism.name())
     }
 }
 
@@ -179,21 +299,33 @@ impl ScramRequest {
         &self.user
     }
 
+    /// # Errors
+    ///
+    /// The key has nothing for this mechanism.
+    ///
     /// # Panics
     ///
     /// Panics if the operating system provides no random numbers.
-    pub fn challenge(self, mechanism: ScramMechanism, key: ScramKey) -> ScramChallenge {
+    pub fn challenge(
+        self,
+        mechanism: ScramMechanism,
+        key: ScramKey,
+    ) -> Result<ScramChallenge, ScramError> {
+        let verifier = key
+            .verifiers
+            .into_iter()
+            .find(|one| one.mechanism == mechanism);
+        let verifier = verifier.ok_or(ScramError::OtherMechanism)?;
         let mut random = [0; NONCE_BYTES];
         rand::fill(&mut random).expect("the system has randomness to give");
         let nonce = format!("{}{}", self.nonce, STANDARD.encode(random));
-        let salt = STANDARD.encode(key.id.as_str());
-        ScramChallenge {
-            mechanism,
+        let (salt, iterations) = (STANDARD.encode(&verifier.salt), verifier.iterations);
+        Ok(ScramChallenge {
             request: self,
-            key,
-            message: format!("r={nonce},s={salt},i={ITERATIONS}"),
+            verifier,
+            message: format!("r={nonce},s={salt},i={iterations}"),
             nonce,
-        }
+        })
     }
 }
 
@@ -207,8 +339,13 @@ impl ScramChallenge {
         self.request.user()
     }
 
-    pub const fn key(&self) -> &ScramKey {
-        &self.key
+    pub const fn mechanism(&self) -> ScramMechanism {
+        self.verifier.mechanism
+    }
+
+    /// The part of the key that this exchange checks.
+    pub fn key(&self) -> ScramKey {
+        ScramKey::of_user(vec![self.verifier.clone()])
     }
 
     /// Checks the second message of the client, and returns the last message of the server.
@@ -221,14 +358,15 @@ impl ScramChallenge {
             .read(read_text(message)?)
             .ok_or(ScramError::Malformed)?;
         let exchanged = format!("{},{},{signed}", self.request.bare, self.message);
-        let (stored_key, server_key) = self.key.keys(self.mechanism);
-        let signature = self.mechanism.sign(stored_key, exchanged.as_bytes());
+        let mechanism = self.mechanism();
+        let (stored_key, server_key) = self.verifier.digests.split_at(mechanism.hash_bytes());
+        let signature = mechanism.sign(stored_key, exchanged.as_bytes());
         let pairs = proof.iter().zip(signature.as_ref());
         let client_key = Zeroizing::new(pairs.map(|(a, b)| a ^ b).collect::<Vec<_>>());
-        let shown = self.mechanism.hash(&client_key);
+        let shown = mechanism.hash(&client_key);
         constant_time::verify_slices_are_equal(shown.as_ref(), stored_key)
             .map_err(|_| ScramError::WrongPassword)?;
-        let own = self.mechanism.sign(server_key, exchanged.as_bytes());
+        let own = mechanism.sign(server_key, exchanged.as_bytes());
         Ok(format!("v={}", STANDARD.encode(own)))
     }
 
@@ -263,12 +401,15 @@ mod tests {
     /// The example in section 3 of RFC 7677.
     fn example(password: &str) -> ScramChallenge {
         let salt = STANDARD.decode(SALT).unwrap();
-        let digests = ScramMechanism::ALL.map(|one| one.derive(password.as_bytes(), &salt));
-        let id = ApiKeyId::parse("abcdefghij").unwrap();
+        let mechanism = ScramMechanism::Sha256;
         ScramChallenge {
-            mechanism: ScramMechanism::Sha256,
             request: ScramRequest::parse(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO").unwrap(),
-            key: ScramKey::from_parts(id, &digests.concat()).unwrap(),
+            verifier: ScramVerifier {
+                mechanism,
+                iterations: 4_096,
+                digests: mechanism.derive(password.as_bytes(), &salt).into(),
+                salt: salt.into(),
+            },
             nonce: NONCE.to_owned(),
             message: format!("r={NONCE},s={SALT},i=4096"),
         }
@@ -290,8 +431,12 @@ mod tests {
 
     #[test]
     fn proof_of_another_exchange_is_refused() {
-        let ScramChallenge { request, key, .. } = example("pencil");
-        let other = request.challenge(ScramMechanism::Sha256, key);
+        let first = example("pencil");
+        let key = first.key();
+        let other = first
+            .request
+            .challenge(ScramMechanism::Sha256, key)
+            .unwrap();
         let recorded = format!("c=biws,r={NONCE},p={PROOF}");
         assert_eq!(
             other.verify(recorded.as_bytes()),
@@ -316,6 +461,13 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn verifiers_round_trip(salt in "[a-z]{1,256}", iterations in 4_096_u32..=16_384) {
+            let mechanism = ScramMechanism::Sha512;
+            let verifier = ScramVerifier::new(mechanism, iterations, salt.as_bytes(), &[7; 64]).unwrap();
+            prop_assert_eq!(ScramVerifier::from_bytes(mechanism, &verifier.to_bytes()), Some(verifier));
+        }
+
         #[test]
         fn arbitrary_first_messages_cause_no_panic(message in "[nyparé=,]{0,24}") {
             let _ = ScramRequest::parse(message.as_bytes());

@@ -8,6 +8,7 @@ pub(crate) mod cluster;
 pub(crate) mod connectors;
 pub(crate) mod groups;
 pub(crate) mod jobs;
+pub(crate) mod kafka_admin;
 pub(crate) mod kafka_messages;
 pub(crate) mod manifests;
 pub(crate) mod metadata;

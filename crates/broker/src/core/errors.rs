@@ -183,6 +183,7 @@ pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError
         }
         MetadataRejection::SchemasTooLarge { .. } => "delete unused topics",
         MetadataRejection::TooManyAccessRules { .. } => "combine rules by using * or a scope",
+        MetadataRejection::TooManyGroupSettings => "reset those of unused groups",
         MetadataRejection::TooManyKeys => "delete unused keys",
         MetadataRejection::TooManySchemas { .. } => {
             "create a new topic for records with a different schema"

@@ -37,6 +37,11 @@ pub trait Authenticator: Send + Sync + 'static {
     /// What SCRAM needs to check the API key with this name, and the principal of this key.
     fn scram_key(&self, name: &str) -> Result<(Principal, ScramKey), ClientError>;
 
+    /// The time until a token expires. `None` if it does not, or if it is not valid.
+    fn time_left<'a>(&'a self, _token: &'a str) -> BoxFuture<'a, Option<Duration>> {
+        Box::pin(std::future::ready(None))
+    }
+
     /// Whether the caller may use the reserves of connections and memory.
     fn role_of(&self, _caller: &Principal) -> Role {
         Role::Unknown
@@ -154,6 +159,11 @@ impl Callers {
         self.shared.client.get()
     }
 
+    /// The time until a token expires. `None` if it does not, or if it is not valid.
+    pub async fn time_left(&self, token: &str) -> Option<Duration> {
+        self.shared.authenticator.time_left(token).await
+    }
+
     /// The quotas of a caller.
     pub fn allowance(&self, principal: &Principal) -> Allowance<'_> {
         Allowance {
@@ -187,8 +197,8 @@ impl Callers {
             .ok_or(AuthenticationError::Starting)?;
         let found = self.shared.authenticator.scram_key(name);
         let (principal, key) = found.map_err(AuthenticationError::Refused)?;
-        if key != *proven {
-            let message = format!("the API key {name} was deleted, and another one has its name");
+        if !key.includes(proven) {
+            let message = format!("{name} has another API key or password now");
             let error = ApiError::new(ErrorCode::Unauthenticated, message);
             return Err(AuthenticationError::Refused(error.into()));
         }

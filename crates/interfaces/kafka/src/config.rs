@@ -16,6 +16,8 @@ pub struct KafkaConfig {
     pub connections_max: usize,
     /// Time after which a connection without a request is closed.
     pub idle_limit: Duration,
+    /// Time after which a client must repeat SASL. `None`: never.
+    pub login_lifetime: Option<Duration>,
     /// Timeout for the rest of a request, and for a TLS handshake.
     pub unfinished_timeout: Duration,
     /// Timeout for a client that does not read its responses.
@@ -41,6 +43,7 @@ impl KafkaConfig {
             default_partitions: 1,
             connections_max: 10_000,
             idle_limit: Duration::from_secs(10 * 60),
+            login_lifetime: None,
             unfinished_timeout: Duration::from_secs(30),
             write_stall_timeout: Duration::from_secs(30),
             drain_limit: Duration::from_secs(5),

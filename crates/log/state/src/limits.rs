@@ -6,6 +6,8 @@ pub const ACCESS_RULES_MAX: usize = 10_000;
 pub const ACCESS_RULE_BYTES_MAX: usize = 1_024;
 /// Maximum number of similar rules that are shown when no access rule allows an operation.
 pub const NEAREST_ACCESS_RULES_MAX: usize = 5;
+/// Maximum number of groups of Kafka's clients with settings of their own.
+pub const GROUPS_WITH_SETTINGS_MAX: usize = 10_000;
 /// Maximum number of API keys in a cluster.
 pub const KEYS_MAX: usize = 10_000;
 /// Maximum number of quotas in a cluster.

@@ -7,6 +7,7 @@ use crate::channels::{self, ChannelFactory};
 use crate::conditional_append;
 use crate::core::Core;
 use crate::fetch;
+use crate::kafka_admin::KafkaAdmin;
 use crate::kafka_groups::KafkaGroups;
 use crate::kafka_transactions::KafkaTransactions;
 use crate::node_channel::Caller;
@@ -161,6 +162,14 @@ impl Client {
     #[doc(hidden)]
     pub fn kafka_transactions(&self) -> KafkaTransactions {
         KafkaTransactions {
+            core: Arc::clone(&self.core),
+        }
+    }
+
+    /// Only for the Kafka interface of a node.
+    #[doc(hidden)]
+    pub fn kafka_admin(&self) -> KafkaAdmin {
+        KafkaAdmin {
             core: Arc::clone(&self.core),
         }
     }

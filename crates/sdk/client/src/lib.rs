@@ -74,6 +74,8 @@ mod identity;
 mod indefinite_attempts;
 mod jobs;
 #[doc(hidden)]
+pub mod kafka_admin;
+#[doc(hidden)]
 pub mod kafka_groups;
 #[doc(hidden)]
 pub mod kafka_transactions;

@@ -147,7 +147,8 @@ impl AccessService {
                 name: name.clone(),
                 id,
                 hash: KeyHash::new(*hash.as_bytes()),
-                scram: keeps_scram.then(|| ScramDigests::new(ScramKey::of(&key).digests())),
+                scram: keeps_scram.then(|| ScramDigests::new(&ScramKey::of(&key).digests())),
+                passwords: BTreeMap::new(),
                 created_at: self.node.now(),
             },
         };

@@ -1,12 +1,14 @@
 //! Authenticates callers by their credentials.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_identity::{
     ApiKey, ApiKeyError, ApiKeyHash, ApiKeyId, Finding, Issuers, IssuersError, ScramKey,
-    TokenRefused, VerifiedToken,
+    ScramMechanism, ScramVerifier, TokenRefused, VerifiedToken,
 };
 use flotilla_protocol::ApiError;
+use flotilla_state::access::AccessKey;
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::{
     CallerCredentials, CertificateIdentity, ErrorCode, KeyName, Principal, PrincipalKind,
@@ -37,7 +39,7 @@ const OF_ONE_TOKEN: &[&str] = &[
     "xms_ftd",
 ];
 /// Name of the API key from the configuration.
-const BOOTSTRAP: &str = "bootstrap";
+pub(crate) const BOOTSTRAP: &str = "bootstrap";
 
 /// Authenticates callers with the trusted issuers and the API keys of the cluster.
 #[derive(Clone)]
@@ -112,6 +114,16 @@ impl Authenticator {
         }
     }
 
+    /// The time until a token expires. `None` for an API key, and for a token that is not valid.
+    pub(crate) async fn time_left(&self, token: &str) -> Option<Duration> {
+        if token.starts_with(KEY_PREFIX) {
+            return None;
+        }
+        let end = self.issuers.verify(token).await.ok()?.expires_at;
+        let left = end.as_millis().saturating_sub(self.clock.now().as_millis());
+        Some(Duration::from_millis(u64::try_from(left).unwrap_or(0)))
+    }
+
     /// Whether the API key of the caller was deleted.
     pub(crate) fn has_lost_key(&self, caller: &Principal) -> bool {
         if caller.kind() != PrincipalKind::Key || caller.name() == BOOTSTRAP {
@@ -139,14 +151,10 @@ impl Authenticator {
         let known = known
             .and_then(|name| state.access_keys().named(&name))
             .ok_or_else(|| {
-                let message = "unknown user: with SCRAM, the user is the name of an API key";
+                let message = "unknown user: with SCRAM, the user is the name of an API key, or of a user with a password";
                 doubt_refusal(is_registered, refused(message.to_owned()))
             })?;
-        let key = known.scram.as_ref().and_then(|digests| {
-            let id = ApiKeyId::parse(known.id.as_str()).ok()?;
-            ScramKey::from_parts(id, digests.as_bytes())
-        });
-        let key = key.ok_or_else(|| {
+        let key = scram_key_of(known).ok_or_else(|| {
             refused(format!(
                 "the API key {name} was created before the cluster supported SCRAM: use the mechanism PLAIN, or create the key again"
             ))
@@ -186,6 +194,19 @@ impl Authenticator {
             Err(unknown("its secret does not match"))
         }
     }
+}
+
+/// What SCRAM needs to check an API key or a user. `None` for a key that is older than SCRAM.
+pub(crate) fn scram_key_of(key: &AccessKey) -> Option<ScramKey> {
+    if key.passwords.is_empty() {
+        let id = ApiKeyId::parse(key.id.as_str()).ok()?;
+        return ScramKey::from_parts(&id, key.scram.as_ref()?.as_bytes());
+    }
+    let verifiers = ScramMechanism::ALL.into_iter().filter_map(|mechanism| {
+        let stored = key.passwords.get(&mechanism.number())?;
+        ScramVerifier::from_bytes(mechanism, stored.as_bytes())
+    });
+    Some(ScramKey::of_user(verifiers.collect()))
 }
 
 /// The principal of a token that has passed all checks.

@@ -14,7 +14,7 @@ mod open_calls;
 mod valid_until;
 
 pub(crate) use auth_layer::{accept_forwarded_callers, authenticate_clients};
-pub(crate) use authenticator::Authenticator;
+pub(crate) use authenticator::{Authenticator, BOOTSTRAP, scram_key_of};
 pub use config::{AuthConfig, BootstrapKey};
 pub(crate) use open_calls::limit_open_calls;
 pub(crate) use valid_until::ValidUntil;

@@ -86,18 +86,24 @@ apis! {
     36 SaslAuthenticate 0 to 2, flexible from 2;
     37 CreatePartitions 0 to 3, flexible from 2;
     42 DeleteGroups 0 to 3, flexible from 2;
+    43 ElectLeaders 0 to 2, flexible from 2;
     44 IncrementalAlterConfigs 0 to 1, flexible from 1;
+    45 AlterPartitionReassignments 0 to 1, flexible from 0;
     46 ListPartitionReassignments 0 to 0, flexible from 0;
     47 OffsetDelete 0 to 0, flexible from NEVER;
     48 DescribeClientQuotas 0 to 1, flexible from 1;
     49 AlterClientQuotas 0 to 1, flexible from 1;
     50 DescribeUserScramCredentials 0 to 0, flexible from 0;
+    51 AlterUserScramCredentials 0 to 0, flexible from 0;
+    55 DescribeQuorum 0 to 2, flexible from 0;
+    57 UpdateFeatures 0 to 2, flexible from 0;
     60 DescribeCluster 0 to 2, flexible from 0;
     61 DescribeProducers 0 to 0, flexible from 0;
     65 DescribeTransactions 0 to 0, flexible from 0;
     66 ListTransactions 0 to 2, flexible from 0;
     68 ConsumerGroupHeartbeat 0 to 1, flexible from 0;
     69 ConsumerGroupDescribe 0 to 1, flexible from 0;
+    74 ListConfigResources 0 to 1, flexible from 0;
     75 DescribeTopicPartitions 0 to 0, flexible from 0;
 }
 

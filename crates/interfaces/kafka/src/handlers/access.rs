@@ -1,6 +1,6 @@
 //! DescribeAcls, CreateAcls and DeleteAcls.
 
-use flotilla_client::{Client, ClientError, ErrorCode};
+use flotilla_client::Client;
 
 use super::Handled;
 use super::response_error::{ResponseError, write_error};
@@ -40,7 +40,7 @@ pub(super) async fn create(
                 .change_access_rules(vec![rule], Vec::new())
                 .await
                 .err()
-                .map(refused),
+                .map(ResponseError::of_cluster),
             Err(message) => Some(ResponseError::new(KafkaError::INVALID_REQUEST, message)),
         });
     }
@@ -85,7 +85,11 @@ pub(super) async fn delete(
 
 /// The rules that a filter finds, and the same as ACLs.
 async fn find(client: &Client, filter: &Acl) -> Result<(Vec<String>, Vec<Acl>), ResponseError> {
-    let rules = client.admin().list_access_rules().await.map_err(refused)?;
+    let rules = client
+        .admin()
+        .list_access_rules()
+        .await
+        .map_err(ResponseError::of_cluster)?;
     let found = rules.into_iter().filter_map(|rule| {
         let acl = Acl::from_rule(&rule).filter(|acl| filter.finds(acl))?;
         Some((rule, acl))
@@ -99,17 +103,8 @@ async fn revoke(client: &Client, filter: &Acl) -> Result<Vec<Acl>, ResponseError
         .admin()
         .change_access_rules(Vec::new(), rules)
         .await
-        .map_err(refused)?;
+        .map_err(ResponseError::of_cluster)?;
     Ok(acls)
-}
-
-fn refused(error: ClientError) -> ResponseError {
-    match error.code() {
-        ErrorCode::PermissionDenied => {
-            ResponseError::new(KafkaError::CLUSTER_AUTHORIZATION_FAILED, error.to_string())
-        }
-        _ => error.into(),
-    }
 }
 
 fn read_acl(request: &mut Reader) -> Read<Acl> {

@@ -9,7 +9,8 @@ use crate::codec::writer::Writer;
 const FEATURES_SINCE: i16 = 3;
 /// Kafka's features with their levels. Clients choose the protocol for transactions by the second one. The first one is the
 /// level of Kafka 4.0, which brought that protocol.
-const FEATURES: [(&str, i16); 2] = [("metadata.version", 25), ("transaction.version", 2)];
+pub(super) const FEATURES: [(&str, i16); 2] =
+    [("metadata.version", 25), ("transaction.version", 2)];
 /// Clients use the features with the highest epoch. It must be raised whenever [`FEATURES`] changes.
 const FEATURES_EPOCH: i64 = 1;
 

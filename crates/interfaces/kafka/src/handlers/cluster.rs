@@ -155,17 +155,6 @@ pub(super) async fn describe(
     Ok(())
 }
 
-/// Tools ask for replicas that an administrator moves. Here, the nodes move them by themselves.
-pub(super) fn list_reassignments(request: &mut Reader, response: &mut Writer) -> Handled {
-    let _timeout = request.i32()?;
-    response.throttle_time();
-    response.i16(KafkaError::NONE.0);
-    response.nullable_string(None);
-    response.empty_array(); // moves
-    response.end();
-    Ok(())
-}
-
 pub(super) fn write_broker(response: &mut Writer, broker: &Broker) {
     response.i32(broker.id);
     response.string(&broker.host);

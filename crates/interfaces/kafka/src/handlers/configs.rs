@@ -5,6 +5,8 @@ use flotilla_client::{Client, TopicName};
 use futures::FutureExt;
 use tokio::sync::OnceCell;
 
+use super::admin::group_settings::{self, GROUP};
+use super::admin::require_alter_cluster;
 use super::each_topic::{NO_TIMEOUT, change_all};
 use super::repeats::merged;
 use super::response_error::{ResponseError, parse_name, write_error};
@@ -17,8 +19,8 @@ use crate::mapping::setting::Setting;
 use crate::mapping::topic_settings::{self, Changes, Operation};
 
 /// The kinds of resources.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
+pub(super) const TOPIC: i8 = 2;
+pub(super) const BROKER: i8 = 4;
 /// What to do with a setting.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -59,6 +61,7 @@ pub(super) async fn describe(
         let mut settings = match kind {
             TOPIC => describe_topic(client, &name).await,
             BROKER => describe_broker(call, client, &name, &nodes).await,
+            GROUP => group_settings::describe(client, &name).await,
             _ => Err(unknown_kind()),
         };
         // An empty list means all settings.
@@ -244,6 +247,14 @@ async fn change_one(
             )
             .await
         }
+        (GROUP, name) => {
+            let mut changes = group_settings::changes(name, operations)?;
+            if others == Others::AreReset {
+                group_settings::reset_others(&mut changes);
+            }
+            changes.dry_run = only_validates;
+            group_settings::change(client, &changes).await
+        }
         (BROKER, _) => change_broker(client, operations).await,
         _ => Err(unknown_kind()),
     }
@@ -292,13 +303,7 @@ async fn change_broker(
     client: &Client,
     operations: &[(String, Operation)],
 ) -> Result<(), ResponseError> {
-    if !client.admin().may("alter", "cluster").await? {
-        let message = "the caller may not alter the cluster";
-        return Err(ResponseError::new(
-            KafkaError::CLUSTER_AUTHORIZATION_FAILED,
-            message,
-        ));
-    }
+    require_alter_cluster(client).await?;
     let refused = operations.iter().find(|(name, operation)| {
         *operation != Operation::Reset && !broker_settings::can_be_ignored(name)
     });
@@ -311,7 +316,7 @@ async fn change_broker(
 }
 
 fn unknown_kind() -> ResponseError {
-    invalid_request("only topics and brokers have settings here")
+    invalid_request("only topics, groups and brokers have settings here")
 }
 
 fn invalid_request(message: &str) -> ResponseError {

@@ -2,6 +2,7 @@
 //! write the response field by field, in the order of Kafka's message definitions.
 
 mod access;
+mod admin;
 mod api_versions;
 mod authorized;
 mod cluster;
@@ -67,6 +68,8 @@ pub(crate) enum FatalRequestError {
         "its EndTxn may be a delayed copy from an earlier transaction; otherwise the client repeats it"
     )]
     PossiblyDelayed,
+    #[error("it has not authenticated again within kafka.reauthenticate_ms")]
+    LoginEnded,
     /// The response has no place for this error. After the connection is closed, clients ask another node.
     #[error(transparent)]
     Refused(#[from] ClientError),
@@ -116,6 +119,13 @@ pub(crate) async fn begin(
             version,
             versions,
         });
+    }
+    let is_login = matches!(
+        facts.api,
+        Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate
+    );
+    if !is_login && session.has_login_ended() {
+        return Err(FatalRequestError::LoginEnded);
     }
     request.set_flexible(facts.is_flexible(version));
     request.end()?;
@@ -218,7 +228,6 @@ impl Call {
             Api::DeleteAcls => access::delete(client, request, response).await,
             Api::DescribeClientQuotas => quotas::describe(client, request, response).await,
             Api::AlterClientQuotas => quotas::alter(client, request, response).await,
-            Api::DescribeUserScramCredentials => quotas::describe_credentials(request, response),
             Api::Fetch => fetch::handle(self, client, request, response).await,
             Api::ListOffsets => offsets::list(self, client, request, response).await,
             Api::OffsetForLeaderEpoch => offsets::of_epochs(self, client, request, response).await,
@@ -231,11 +240,8 @@ impl Call {
             Api::AlterConfigs => configs::replace(client, request, response).await,
             Api::IncrementalAlterConfigs => configs::alter(client, request, response).await,
             Api::DescribeLogDirs => log_dirs::describe(self, client, request, response).await,
-            Api::ListPartitionReassignments => cluster::list_reassignments(request, response),
             Api::DescribeCluster => cluster::describe(self, client, request, response).await,
-            Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => {
-                Err(ReadError::Malformed.into())
-            }
+            _ => admin::handle(self, client, request, response).boxed().await,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! DescribeClientQuotas and AlterClientQuotas, and DescribeUserScramCredentials, which `kafka-configs` sends with them.
+//! DescribeClientQuotas and AlterClientQuotas.
 
 use flotilla_client::admin::{Quota, QuotaOptions};
 use flotilla_client::{Client, ClientError, ErrorCode};
@@ -65,22 +65,6 @@ pub(super) async fn alter(client: &Client, request: &mut Reader, response: &mut 
             response.end();
         },
     );
-    response.end();
-    Ok(())
-}
-
-/// There are no credentials apart from API keys, which `flotilla key list` shows.
-pub(super) fn describe_credentials(request: &mut Reader, response: &mut Writer) -> Handled {
-    let users = request.structures(Reader::string)?;
-    response.throttle_time();
-    write_error(response, None);
-    response.array(users, |response, user| {
-        response.string(&user);
-        response.i16(KafkaError::RESOURCE_NOT_FOUND.0);
-        response.nullable_string(None);
-        response.empty_array();
-        response.end();
-    });
     response.end();
     Ok(())
 }

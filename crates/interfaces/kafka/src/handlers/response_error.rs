@@ -13,6 +13,16 @@ pub(super) struct ResponseError {
 }
 
 impl ResponseError {
+    /// For a request that needs a right to the cluster, or to its access rules.
+    pub(super) fn of_cluster(error: ClientError) -> Self {
+        match error.code() {
+            ErrorCode::PermissionDenied => {
+                Self::new(KafkaError::CLUSTER_AUTHORIZATION_FAILED, error.to_string())
+            }
+            _ => error.into(),
+        }
+    }
+
     pub(super) fn new(code: KafkaError, message: impl Into<String>) -> Self {
         Self {
             code,

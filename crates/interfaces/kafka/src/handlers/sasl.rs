@@ -77,15 +77,18 @@ pub(super) async fn authenticate(
             ))
         }
     };
-    if reply.as_ref().is_ok_and(|_| !call.session.expects_proof()) {
+    let is_complete = reply.is_ok() && !call.session.expects_proof();
+    if is_complete {
         // The connection counts from now on. If it is one too many, it is closed, and the client tries again later.
         call.session.allowance()?;
     }
     write_error(response, reply.as_ref().err());
     response.bytes(vec![reply.unwrap_or_default().into()]);
     if call.version >= 1 {
-        // The credentials are checked with each request anyway.
-        response.i64(0);
+        let lifetime = call.session.login_lifetime().filter(|_| is_complete);
+        response.i64(lifetime.map_or(0, |lifetime| {
+            i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX)
+        }));
     }
     response.end();
     Ok(())

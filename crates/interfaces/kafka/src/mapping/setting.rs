@@ -19,6 +19,7 @@ pub(crate) enum Source {
     Topic = 1,
     Node = 4,
     Default = 5,
+    Group = 8,
 }
 
 /// The numbers are Kafka's.

@@ -1,6 +1,7 @@
 //! The state of one connection: who the client is, and its access to the node.
 
 pub(crate) mod fetches;
+mod login;
 pub(crate) mod member_ids;
 pub(crate) mod produce_order;
 pub(crate) mod recoveries;
@@ -27,10 +28,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::KafkaConfig;
 use crate::session::fetches::Fetches;
+use crate::session::login::Login;
 use crate::session::member_ids::MemberIds;
 use crate::session::produce_order::ProduceOrder;
 use crate::session::recoveries::KnownRecoveries;
-use crate::session::sasl::Expected;
+use crate::session::sasl::{Expected, Mechanism};
 use crate::session::throttle::Throttle;
 use crate::session::topic_ids::TopicNames;
 use crate::session::transaction::KnownTransaction;
@@ -71,6 +73,7 @@ struct State {
     credentials: Credentials,
     expected: Expected,
     caller: Option<(Instant, Arc<CallerClient>)>,
+    login: Option<Login>,
 }
 
 impl Credentials {
@@ -123,6 +126,7 @@ impl Session {
                 credentials,
                 expected: Expected::default(),
                 caller: None,
+                login: None,
             }),
         }
     }
@@ -148,7 +152,9 @@ impl Session {
             }
             state.credentials.clone()
         };
-        self.authenticate(credentials).await
+        let caller = self.identify(&credentials).await?;
+        self.state.lock().caller = Some((Instant::now(), Arc::clone(&caller)));
+        Ok(caller)
     }
 
     /// Whether all nodes support transactions. Clients ask before they authenticate.
@@ -199,24 +205,63 @@ impl Session {
         self.callers.scram_key(name).map_err(to_client_error)
     }
 
-    /// Uses these credentials from now on, if they are valid.
-    pub(crate) async fn enter(&self, credentials: Credentials) -> Result<Client, ClientError> {
-        Ok(self.authenticate(credentials).await?.client.clone())
+    /// Uses these credentials from now on, if they are valid and belong to the principal of any earlier ones from SASL.
+    pub(crate) async fn log_in(
+        &self,
+        mechanism: Mechanism,
+        credentials: Credentials,
+    ) -> Result<(), ClientError> {
+        let caller = self.identify(&credentials).await?;
+        // With other mechanisms, clients cannot get a new token.
+        let token_left = match (&credentials, mechanism) {
+            (
+                Credentials::Presented(OwnedCredentials {
+                    token: Some(token), ..
+                }),
+                Mechanism::OAuthBearer,
+            ) => self.callers.time_left(token).await,
+            _ => None,
+        };
+        let (principal, lifetime_max) = (caller.principal.clone(), self.config.login_lifetime);
+        let login = Login::new(mechanism.name(), principal, lifetime_max, token_left);
+        let mut state = self.state.lock();
+        if state
+            .login
+            .as_ref()
+            .is_some_and(|before| !before.may_be_followed_by(&login))
+        {
+            let message =
+                "a connection cannot change its principal or its mechanism: open another one";
+            return Err(ApiError::new(ErrorCode::Unauthenticated, message).into());
+        }
+        state.credentials = credentials;
+        state.caller = Some((Instant::now(), caller));
+        state.login = Some(login);
+        Ok(())
     }
 
-    async fn authenticate(
-        &self,
-        credentials: Credentials,
-    ) -> Result<Arc<CallerClient>, ClientError> {
-        let entered = match &credentials {
+    /// The time after the last successful exchange of SASL in which the client should repeat it.
+    pub(crate) fn login_lifetime(&self) -> Option<Duration> {
+        self.state.lock().login.as_ref()?.lifetime
+    }
+
+    /// Whether the client must authenticate again before any other request.
+    pub(crate) fn has_login_ended(&self) -> bool {
+        self.config.login_lifetime.is_some()
+            && self
+                .state
+                .lock()
+                .login
+                .as_ref()
+                .is_some_and(Login::has_ended)
+    }
+
+    async fn identify(&self, credentials: &Credentials) -> Result<Arc<CallerClient>, ClientError> {
+        let entered = match credentials {
             Credentials::Presented(presented) => self.callers.enter(presented.borrowed()).await,
             Credentials::Proven(name, key) => self.callers.enter_proven(name, key),
         };
-        let caller = entered.map_err(to_client_error)?;
-        let mut state = self.state.lock();
-        state.credentials = credentials;
-        state.caller = Some((Instant::now(), Arc::clone(&caller)));
-        Ok(caller)
+        entered.map_err(to_client_error)
     }
 }
 

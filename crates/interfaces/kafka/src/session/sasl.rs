@@ -40,12 +40,12 @@ impl Mechanism {
 
 /// Takes the next message of the client, and returns that of the node. After an error, the client must begin again.
 pub(crate) async fn step(session: &Session, message: &[u8]) -> Result<String, ClientError> {
-    let (credentials, reply) = match session.wait_for(Expected::Handshake) {
+    let (mechanism, credentials, reply) = match session.wait_for(Expected::Handshake) {
         Expected::Handshake => return Err(refused("SaslHandshake must come first")),
         Expected::First(Mechanism::Scram(mechanism)) => {
             let request = ScramRequest::parse(message).map_err(scram_refused)?;
             let key = session.scram_key(request.user())?;
-            let challenge = request.challenge(mechanism, key);
+            let challenge = request.challenge(mechanism, key).map_err(scram_refused)?;
             let reply = challenge.message().to_owned();
             session.wait_for(Expected::Proof(Box::new(challenge)));
             return Ok(reply);
@@ -53,16 +53,20 @@ pub(crate) async fn step(session: &Session, message: &[u8]) -> Result<String, Cl
         Expected::Proof(challenge) => {
             let reply = challenge.verify(message).map_err(scram_refused)?;
             let name = challenge.user().into();
-            (Credentials::Proven(name, challenge.key().clone()), reply)
+            (
+                Mechanism::Scram(challenge.mechanism()),
+                Credentials::Proven(name, challenge.key()),
+                reply,
+            )
         }
         Expected::First(mechanism) => {
             let token = read_token(mechanism, message).ok_or_else(|| {
                 refused(&format!("the message does not follow {}", mechanism.name()))
             })?;
-            (Credentials::token(token), String::new())
+            (mechanism, Credentials::token(token), String::new())
         }
     };
-    session.enter(credentials).await?;
+    session.log_in(mechanism, credentials).await?;
     Ok(reply)
 }
 

@@ -32,6 +32,9 @@ pub struct AccessKey {
     pub hash: KeyHash,
     /// `None` if the key was created while the cluster had a node without SCRAM.
     pub scram: Option<ScramDigests>,
+    /// The passwords of a user of Kafka's clients, by the number of their SCRAM mechanism. A user has at least one, and
+    /// no secret matches its hash. An API key has none. From format level 2 on.
+    pub passwords: BTreeMap<u8, ScramDigests>,
     pub created_at: Timestamp,
 }
 

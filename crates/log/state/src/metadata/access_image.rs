@@ -34,6 +34,9 @@ pub(super) struct KeyImage {
     created_at_ms: i64,
     #[n(4)]
     scram: Option<ByteVec>,
+    /// `None` if there are none.
+    #[n(5)]
+    passwords: Option<Vec<(u8, ByteVec)>>,
 }
 
 impl AccessImage {
@@ -73,7 +76,12 @@ impl AccessImage {
 
 impl KeyImage {
     pub(super) fn of(key: &AccessKey) -> Self {
+        let passwords = key
+            .passwords
+            .iter()
+            .map(|(mechanism, digests)| (*mechanism, ByteVec::from(digests.as_bytes().to_vec())));
         Self {
+            passwords: (!key.passwords.is_empty()).then(|| passwords.collect()),
             name: key.name.as_str().to_owned(),
             id: key.id.as_str().to_owned(),
             hash: ByteArray::from(*key.hash.as_bytes()),
@@ -84,7 +92,10 @@ impl KeyImage {
 
     pub(super) fn read(self, what: &'static str) -> Result<AccessKey, DecodeError> {
         let id = KeyId::parse(&self.id);
+        let passwords = self.passwords.into_iter().flatten();
+        let passwords = passwords.map(|(mechanism, bytes)| (mechanism, ScramDigests::new(&bytes)));
         Ok(AccessKey {
+            passwords: passwords.collect(),
             name: read_key_name(what, &self.name)?,
             id: id.map_err(|_| contradiction(what, "invalid key ID"))?,
             hash: KeyHash::new(self.hash.into()),
@@ -113,7 +124,7 @@ pub(super) fn read_key_name(what: &'static str, text: &str) -> Result<KeyName, D
     KeyName::parse(text).map_err(|_| contradiction(what, "invalid key name"))
 }
 
-fn contradiction(what: &'static str, contradiction: &'static str) -> DecodeError {
+pub(super) fn contradiction(what: &'static str, contradiction: &'static str) -> DecodeError {
     DecodeError::Contradiction {
         what,
         contradiction,

@@ -79,6 +79,7 @@ impl MetadataState {
                 replicas,
             } => Ok(self.finish_move(*raft_group, replicas)),
             MetadataCommand::ChangeAccess { grant, revoke } => self.change_access(grant, revoke),
+            MetadataCommand::KafkaAdmin(command) => self.apply_kafka_admin(command),
             MetadataCommand::AddKey { key } => self.add_key(key),
             MetadataCommand::RemoveKey { name } => self.remove_key(name),
             MetadataCommand::RaiseFormatLevel { level, founding } => {

@@ -7,6 +7,7 @@ use flotilla_types::{
 };
 
 use super::command_body::CommandBody;
+use super::kafka_admin::KafkaAdminCommand;
 use super::quotas::{OnBehalf, QuotaUpdate};
 use super::replicas::ReplicaCommand;
 use super::work::WorkCommand;
@@ -124,6 +125,8 @@ pub enum MetadataCommand {
     Quotas(Vec<QuotaUpdate>),
     /// From format level 2 on.
     OnBehalf(Box<OnBehalf>),
+    /// From format level 2 on.
+    KafkaAdmin(KafkaAdminCommand),
 }
 
 impl MetadataCommand {

@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 use super::access_image::{KeyImage, read_key_name, read_rules, rule_texts};
 use super::command::{FORMAT, WHAT};
 use super::image::DutyImage;
+use super::kafka_admin::KafkaAdminBody;
 use super::quotas::{OnBehalfBody, QuotaUpdateBody};
 use super::replicas::ReplicaCommandBody;
 use super::staging::PartImage;
@@ -159,6 +160,8 @@ pub(super) enum CommandBody {
     Quotas(#[n(0)] Vec<QuotaUpdateBody>),
     #[n(25)]
     OnBehalf(#[n(0)] OnBehalfBody),
+    #[n(30)]
+    KafkaAdmin(#[n(0)] KafkaAdminBody),
 }
 
 impl CommandBody {
@@ -253,6 +256,7 @@ impl CommandBody {
                 grant: rule_texts(&grant),
                 revoke: rule_texts(&revoke),
             },
+            MetadataCommand::KafkaAdmin(command) => Self::KafkaAdmin(KafkaAdminBody::of(command)),
             MetadataCommand::AddKey { key } => Self::AddKey {
                 key: KeyImage::of(&key),
             },
@@ -367,6 +371,7 @@ impl CommandBody {
                 grant: read_rules(WHAT, &grant)?,
                 revoke: read_rules(WHAT, &revoke)?,
             },
+            Self::KafkaAdmin(body) => MetadataCommand::KafkaAdmin(body.read(WHAT)?),
             Self::AddKey { key } => MetadataCommand::AddKey {
                 key: key.read(WHAT)?,
             },

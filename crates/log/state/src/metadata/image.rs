@@ -2,6 +2,7 @@
 //! node starts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use flotilla_config::TopicConfig;
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
@@ -12,6 +13,7 @@ use flotilla_types::{
 use minicbor::{Decode, Encode};
 
 use super::access_image::AccessImage;
+use super::kafka_admin::{GroupSettings, read_group_id};
 use super::quotas::{QuotasImage, read_principal};
 use super::replicas::ZonesImage;
 use super::staging::{PartImage, Staged};
@@ -66,6 +68,8 @@ struct StateImage {
     zones: Option<ZonesImage>,
     #[n(20)]
     quotas: Option<QuotasImage>,
+    #[n(21)]
+    group_settings: Option<Vec<(String, GroupSettings)>>,
 }
 
 #[derive(Encode, Decode)]
@@ -166,6 +170,7 @@ impl MetadataState {
             placement_version: self.placement_version,
             zones: ZonesImage::unless_untouched(&self.zones),
             quotas: QuotasImage::unless_untouched(&self.quotas),
+            group_settings: self.group_settings_image(),
             access: AccessImage::unless_untouched(self),
             format_level: Some(self.format_level.get()).filter(|level| *level > 0),
             founding: self.founding.map(FoundingId::get),
@@ -201,6 +206,9 @@ impl MetadataState {
         }
         if let Some(quotas) = image.quotas {
             state.quotas = quotas.restore(WHAT)?.into();
+        }
+        for (group, settings) in image.group_settings.into_iter().flatten() {
+            Arc::make_mut(&mut state.group_settings).insert(read_group_id(WHAT, &group)?, settings);
         }
         for topic in image.topics {
             state.restore_topic(topic)?;

@@ -16,6 +16,7 @@ mod command;
 mod command_body;
 mod format_level;
 mod image;
+mod kafka_admin;
 mod moves;
 mod node;
 mod outcome;
@@ -43,6 +44,7 @@ mod test_commands;
 pub use command::MetadataCommand;
 pub use flotilla_types::NodeDuty;
 pub use format_level::FormatLevel;
+pub use kafka_admin::{GroupSettings, KafkaAdminCommand};
 pub use node::Node;
 pub use outcome::{Applied, MetadataChange, MetadataOutcome, MetadataRejection};
 pub use placement::{

@@ -11,8 +11,9 @@ use flotilla_types::{
 use super::{FormatLevel, WorkId, WorkKind};
 use crate::access::KeyId;
 use crate::limits::{
-    ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, KEYS_MAX, NODE_REPLICAS_MAX, QUOTAS_MAX,
-    SCHEMA_VERSIONS_MAX, WORK_CONFIG_BYTES_MAX, WORK_MAX, WORK_REQUESTS_MAX,
+    ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, GROUPS_WITH_SETTINGS_MAX, KEYS_MAX,
+    NODE_REPLICAS_MAX, QUOTAS_MAX, SCHEMA_VERSIONS_MAX, WORK_CONFIG_BYTES_MAX, WORK_MAX,
+    WORK_REQUESTS_MAX,
 };
 
 /// The result of one command.
@@ -140,6 +141,10 @@ pub enum MetadataRejection {
     TooManyAccessRules { rules: usize },
     #[error("this cluster already has the maximum of {KEYS_MAX} keys")]
     TooManyKeys,
+    #[error(
+        "this cluster already has the maximum of {GROUPS_WITH_SETTINGS_MAX} groups with settings"
+    )]
+    TooManyGroupSettings,
     #[error("the cluster would have {quotas} quotas; the maximum is {QUOTAS_MAX}")]
     TooManyQuotas { quotas: usize },
     #[error(
@@ -229,6 +234,7 @@ impl MetadataRejection {
             | Self::SchemasTooLarge { .. }
             | Self::TooManyAccessRules { .. }
             | Self::TooManyKeys
+            | Self::TooManyGroupSettings
             | Self::TooManyQuotas { .. }
             | Self::PartitionQuota { .. }
             | Self::TooMuchWork
@@ -277,6 +283,7 @@ impl MetadataChange {
             | Self::Placement { .. }
             | Self::MoveFinished { .. }
             | Self::FormatLevel
+            | Self::GroupSettings
             | Self::Work
             | Self::Access => false,
         }
@@ -298,6 +305,7 @@ impl MetadataChange {
             | Self::Coordinators { .. }
             | Self::Placement { .. }
             | Self::FormatLevel
+            | Self::GroupSettings
             | Self::Work
             | Self::MoveFinished { .. } => false,
         }
@@ -320,6 +328,7 @@ impl MetadataChange {
             | Self::ProducerIds
             | Self::MoveFinished { .. }
             | Self::FormatLevel
+            | Self::GroupSettings
             | Self::Work
             | Self::Access => false,
         }
@@ -364,6 +373,8 @@ pub enum MetadataChange {
     FormatLevel,
     /// Access rules, keys or quotas have changed. Cached decisions are no longer valid.
     Access,
+    /// The settings of a group have changed.
+    GroupSettings,
     /// Subscriptions or connectors are different.
     Work,
 }

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_types::{
-    FoundingId, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId, TopicId, TopicName,
-    partition_of_key,
+    FoundingId, GroupId, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId, TopicId,
+    TopicName, partition_of_key,
 };
 
 use super::staging::Staged;
 use super::totals::Totals;
-use super::{FormatLevel, Node, NodeDuty, Partition, QuotaTable, Topic, WorkTable, Zones};
+use super::{
+    FormatLevel, GroupSettings, Node, NodeDuty, Partition, QuotaTable, Topic, WorkTable, Zones,
+};
 use crate::access::{AccessKeys, AccessRules};
 use crate::limits::COORDINATORS;
 use crate::recovery::Recovery;
@@ -39,6 +41,7 @@ pub struct MetadataState {
     pub(super) access_rules: Arc<AccessRules>,
     pub(super) access_keys: Arc<AccessKeys>,
     pub(super) quotas: Arc<QuotaTable>,
+    pub(super) group_settings: Arc<BTreeMap<GroupId, GroupSettings>>,
     pub(super) work: Arc<WorkTable>,
     pub(super) recoveries: Vec<Arc<Recovery>>,
     /// Derived from `topics`, as is `partition_of_group`.
@@ -72,6 +75,7 @@ impl MetadataState {
             access_rules: Arc::default(),
             access_keys: Arc::default(),
             quotas: Arc::default(),
+            group_settings: Arc::default(),
             work: Arc::default(),
             recoveries: Vec::new(),
             topic_by_name: SharedMap::new(),

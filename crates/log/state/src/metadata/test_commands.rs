@@ -60,6 +60,7 @@ pub(super) fn key(name: &str, id: &str, hash: u8) -> AccessKey {
         id: KeyId::parse(id).unwrap(),
         hash: KeyHash::new([hash; 32]),
         scram: (hash >= 128).then(|| ScramDigests::new(&[hash; 192])),
+        passwords: std::collections::BTreeMap::new(),
         created_at: Timestamp::from_millis(9),
     }
 }

@@ -71,6 +71,8 @@ impl KafkaPort {
                 default_partitions: checked.get(&settings::KAFKA_DEFAULT_PARTITIONS) as u32,
                 write_stall_timeout: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
                 drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
+                login_lifetime: Some(duration(checked, &settings::KAFKA_REAUTHENTICATE_MS))
+                    .filter(|time| !time.is_zero()),
                 ..usual
             },
             advertised: main?,

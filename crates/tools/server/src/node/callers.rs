@@ -53,6 +53,10 @@ impl Authenticator for BrokerAuthenticator {
         Ok(self.broker()?.scram_key(name)?)
     }
 
+    fn time_left<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Option<Duration>> {
+        async move { self.broker.get()?.time_left(token).await }.boxed()
+    }
+
     fn role_of(&self, caller: &Principal) -> Role {
         self.broker
             .get()

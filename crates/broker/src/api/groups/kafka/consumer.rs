@@ -8,6 +8,7 @@ use flotilla_types::{Generation, TopicName};
 use super::led_group::{KafkaCallError, LedGroup};
 use crate::api::groups::pattern_rights::note_caller;
 use crate::api::groups::rebalance;
+use crate::api::kafka_admin::{heartbeat_interval_ms, session_timeout_ms};
 use crate::api::kafka_messages::{partition_messages, read_applicant, read_claim, read_partitions};
 use crate::core::compute::compute;
 use crate::core::errors;
@@ -56,6 +57,7 @@ impl LedGroup<'_> {
                 epoch: consumer.epoch.get(),
                 assignment: partition_messages(&metadata, &consumer.assigned),
                 is_reconciling: !member.awaited.is_empty() || !member.revoked.is_empty(),
+                heartbeat_interval_ms: heartbeat_interval_ms(&metadata, &self.id),
                 ..Default::default()
             })
         })?)
@@ -68,8 +70,12 @@ impl LedGroup<'_> {
         request: &internal::ConsumerHeartbeatRequest,
     ) -> Result<Generation, KafkaCallError> {
         let subscription = changed(Subscription::Topics(Vec::new()), request, self.origin).await?;
+        let mut applicant = read_applicant(claim, request.settings.clone(), subscription)?;
+        if let Some(timeout_ms) = session_timeout_ms(&self.node.state(), &self.id) {
+            applicant.session_timeout_ms = timeout_ms;
+        }
         self.propose(KafkaCommand::JoinConsumer {
-            applicant: read_applicant(claim, request.settings.clone(), subscription)?,
+            applicant,
             assignor: if request.prefers_ranges {
                 Assignor::Range
             } else {

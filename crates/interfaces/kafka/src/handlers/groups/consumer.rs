@@ -20,9 +20,9 @@ use crate::session::topic_ids::{from_uuid, to_uuid};
 const JOINS: i32 = 0;
 const RESTARTS: i32 = -2;
 
-/// As in Kafka, the node chooses these times.
-const SESSION_TIMEOUT_MS: u32 = 45_000;
-const HEARTBEAT_INTERVAL_MS: i32 = 1_000;
+/// As in Kafka, the node chooses these times, unless the group has settings.
+pub(in crate::handlers) const SESSION_TIMEOUT_MS: u32 = 45_000;
+pub(in crate::handlers) const HEARTBEAT_INTERVAL_MS: i32 = 1_000;
 /// The interval while partitions move to or from the member.
 const RECONCILING_INTERVAL_MS: i32 = 100;
 
@@ -154,10 +154,13 @@ fn write_heartbeat(
     let is_reconciling = heartbeat
         .as_ref()
         .is_some_and(|heartbeat| heartbeat.is_reconciling);
+    let own_interval = heartbeat
+        .as_ref()
+        .and_then(|heartbeat| heartbeat.heartbeat_interval_ms);
     response.i32(if is_reconciling {
         RECONCILING_INTERVAL_MS
     } else {
-        HEARTBEAT_INTERVAL_MS
+        own_interval.map_or(HEARTBEAT_INTERVAL_MS, |interval| interval as i32)
     });
     let changed = heartbeat.filter(|heartbeat| known_epoch != Some(heartbeat.epoch as i32));
     response.nullable_structure(changed, |response, heartbeat| {

@@ -1,0 +1,156 @@
+//! Users of Kafka's clients. A user is stored like an API key, but it has passwords for SCRAM instead of a secret.
+
+use std::collections::BTreeMap;
+
+use flotilla_identity::{ApiKey, ScramMechanism, ScramVerifier};
+use flotilla_protocol::ApiError;
+use flotilla_protocol::internal::v1 as internal;
+use flotilla_state::access::{AccessAction, AccessKey, KeyHash, KeyId, Resource, ScramDigests};
+use flotilla_state::metadata::KafkaAdminCommand;
+use flotilla_types::{ErrorCode, KeyName, Principal, PrincipalKind};
+
+use super::service::KafkaAdminService;
+use crate::core::audit::Change;
+use crate::core::auth::{BOOTSTRAP, scram_key_of};
+use crate::core::call::{Access, Audit, Call, Local, LocalCall};
+use crate::core::errors;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+
+/// No secret is known to have this hash, so a user cannot authenticate as an API key.
+const NO_SECRET: KeyHash = KeyHash::new([0; 32]);
+
+impl Call for internal::ListScramUsersRequest {
+    type Service = KafkaAdminService;
+    type Response = internal::ListScramUsersResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Describe, Resource::Access)
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::NotAudited
+    }
+}
+
+impl LocalCall for internal::ListScramUsersRequest {
+    async fn handle(
+        self,
+        service: &KafkaAdminService,
+        _: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        service.try_to_catch_up().await;
+        let state = service.node.state();
+        let users = state.access_keys().iter().filter_map(user_message);
+        Ok(internal::ListScramUsersResponse {
+            users: users.collect(),
+        })
+    }
+}
+
+impl Call for internal::ChangePasswordRequest {
+    type Service = KafkaAdminService;
+    type Response = internal::ChangePasswordResponse;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Needs(AccessAction::Alter, Resource::Access)
+    }
+
+    fn audit(&self) -> Audit {
+        let action = match self.password {
+            Some(_) => "SetPassword",
+            None => "RemovePassword",
+        };
+        let mechanism = ScramMechanism::with_number(self.mechanism).map(ScramMechanism::name);
+        let change = Change::new(action, Resource::Access).with("name", &self.user);
+        Audit::Entry(change.with_some("mechanism", mechanism))
+    }
+
+    fn amend_audit(change: Change, response: &Self::Response) -> Option<Change> {
+        (!response.is_missing).then_some(change)
+    }
+}
+
+impl LocalCall for internal::ChangePasswordRequest {
+    async fn handle(
+        self,
+        service: &KafkaAdminService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
+        let name =
+            KeyName::parse(&self.user).map_err(|error| errors::invalid(error.to_string()))?;
+        let mechanism = ScramMechanism::with_number(self.mechanism);
+        let mechanism = mechanism.ok_or_else(|| errors::invalid("unknown SCRAM mechanism"))?;
+        refuse_administrator(node, &origin, &name)?;
+        node.catch_up().await?;
+        let state = node.state();
+        let known = state.access_keys().named(&name);
+        if name.as_str() == BOOTSTRAP || known.is_some_and(|key| key.passwords.is_empty()) {
+            return Err(errors::invalid(format!(
+                "{name} is an API key: use another name, or delete the key with `flotilla key delete`"
+            )));
+        }
+        let command = match &self.password {
+            Some(password) => KafkaAdminCommand::SetPasswords {
+                user: new_user(node, name, mechanism, password)?,
+            },
+            None if known.is_some_and(|user| user.passwords.contains_key(&mechanism.number())) => {
+                let mechanism = mechanism.number();
+                KafkaAdminCommand::RemovePassword { name, mechanism }
+            }
+            None => return Ok(internal::ChangePasswordResponse { is_missing: true }),
+        };
+        service.change(command).await?;
+        tracing::info!(user = %self.user, by = %origin.caller(), "password of a user changed");
+        Ok(internal::ChangePasswordResponse { is_missing: false })
+    }
+}
+
+/// The password of an administrator would give more than any rule can.
+fn refuse_administrator(node: &Node, origin: &Origin, name: &KeyName) -> Result<(), ApiError> {
+    let user = Principal::named(PrincipalKind::Key, name.as_str());
+    let user = user.map_err(|error| errors::invalid(error.to_string()))?;
+    if node.may_everything(&user) && !node.may_everything(origin.caller()) {
+        let message =
+            format!("{user} is an administrator: only an administrator can change its passwords");
+        return Err(ApiError::new(ErrorCode::PermissionDenied, message));
+    }
+    Ok(())
+}
+
+fn new_user(
+    node: &Node,
+    name: KeyName,
+    mechanism: ScramMechanism,
+    password: &internal::SaltedPassword,
+) -> Result<AccessKey, ApiError> {
+    let verifier = ScramVerifier::new(
+        mechanism,
+        password.iterations,
+        &password.salt,
+        &password.hash,
+    );
+    let verifier = verifier.map_err(|error| errors::invalid(error.to_string()))?;
+    let id = KeyId::parse(ApiKey::generate().0.id().as_str());
+    Ok(AccessKey {
+        name,
+        id: id.expect("invariant: the id of a key that was made here is one"),
+        hash: NO_SECRET,
+        scram: None,
+        passwords: BTreeMap::from([(mechanism.number(), ScramDigests::new(&verifier.to_bytes()))]),
+        created_at: node.now(),
+    })
+}
+
+fn user_message(key: &AccessKey) -> Option<internal::ScramUser> {
+    let scram = scram_key_of(key)?;
+    let verifiers = scram.verifiers().iter();
+    let iterations = verifiers.map(|one| (u32::from(one.mechanism().number()), one.iterations()));
+    Some(internal::ScramUser {
+        name: key.name.to_string(),
+        iterations: iterations.collect(),
+    })
+}
