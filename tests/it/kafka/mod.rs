@@ -9,6 +9,7 @@ mod produce;
 pub(crate) mod protocol;
 mod requests;
 pub(crate) mod security;
+pub(crate) mod tools;
 mod transactional_producer;
 mod transactional_reads;
 mod transactions;

@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 const SASL_AUTHENTICATION_FAILED: i16 = 58;
 
-async fn begin(cluster: &Cluster, mechanism: &str) -> Connection {
+pub(super) async fn begin(cluster: &Cluster, mechanism: &str) -> Connection {
     let mut connection = Connection::open(&cluster.nodes()[0].kafka_address()).await;
     let request = wire::SaslHandshakeRequest::default().with_mechanism(text(mechanism));
     assert_eq!(connection.ask(1, &request).await.error_code, 0);
@@ -31,7 +31,7 @@ async fn begin(cluster: &Cluster, mechanism: &str) -> Connection {
 }
 
 /// The reply of the node, or the reason of its refusal.
-async fn step(connection: &mut Connection, message: String) -> Result<String, String> {
+pub(super) async fn step(connection: &mut Connection, message: String) -> Result<String, String> {
     let request = wire::SaslAuthenticateRequest::default().with_auth_bytes(message.into());
     let response = connection.ask(2, &request).await;
     match response.error_code {
@@ -88,7 +88,7 @@ pub(crate) async fn scram(
 }
 
 /// The error code of a write to `orders`.
-async fn write(connection: &mut Connection) -> i16 {
+pub(super) async fn write(connection: &mut Connection) -> i16 {
     let request = produce(&MetadataResponseTopic::default(), 9, batch("guarded"));
     connection.ask(9, &request).await.responses[0].partition_responses[0].error_code
 }
@@ -255,6 +255,12 @@ async fn a_token_works_with_oauthbearer() {
         Ok(TOPIC_AUTHORIZATION_FAILED)
     );
     assert!(bearer("no.such.token").await.is_err());
+
+    phase("the client learns when its token expires");
+    let mut connection = begin(&cluster, "OAUTHBEARER").await;
+    let message = format!("n,,\x01auth=Bearer {}\x01\x01", issuer.token("billing", ""));
+    let request = wire::SaslAuthenticateRequest::default().with_auth_bytes(message.into());
+    assert!(connection.ask(2, &request).await.session_lifetime_ms > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -291,6 +291,11 @@ async fn refuse_redirections(shared: &Shared, team: &Client) {
 }
 
 async fn stop_and_continue(shared: &Shared, endpoint: &Endpoint) {
+    phase("a rule that denies names the work that it would stop");
+    let denied = shared.run("acl deny * consume topic:news --dry-run").await;
+    let denied = denied.stdout;
+    assert!(denied.contains("subscription scoped will stop"), "{denied}");
+
     phase("without its rule, a subscription stops, says why and counts its lag");
     let revoked = shared
         .run("acl revoke scope:read consume topic:{claim:client_id}")

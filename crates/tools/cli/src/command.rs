@@ -271,6 +271,7 @@ mod tests {
             "flotilla cluster rebalance --yes",
             "flotilla acl list -o json",
             "flotilla acl grant token:a publish,describe topic:integrations.{claim:client_id}.data",
+            "flotilla acl deny key:a publish,delete topic:t --dry-run",
             "flotilla acl revoke * all topic:*",
             "flotilla acl test --as token:a --scope s --claim a=b --publish t",
             "flotilla acl test --do alter cluster",

@@ -7,6 +7,7 @@ use kafka_protocol::protocol::Request;
 
 use super::fixture::Reply;
 use crate::kafka::protocol::{Connection, batch, text, topic_name};
+use crate::kafka::tools::{elect, quorum, reassign, set_password};
 use crate::security::quotas::alter_user;
 
 /// The type of a resource.
@@ -39,6 +40,9 @@ pub(super) async fn send(mut connection: Connection, kind: &str) -> Reply {
     }
     if reply.is_none() {
         reply = Box::pin(about_cluster(to, kind)).await;
+    }
+    if reply.is_none() {
+        reply = Box::pin(about_administration(to, kind)).await;
     }
     reply.unwrap_or_else(|| panic!("there is no request of kind {kind}"))
 }
@@ -375,6 +379,20 @@ async fn about_cluster(to: &mut Connection, kind: &str) -> Option<Reply> {
             let filters = vec![filter.with_operation(ANY).with_permission_type(ANY)];
             ask(to, 3, with!(wire::DeleteAclsRequest; filters: filters)).await
         }
+        _ => return None,
+    })
+}
+
+async fn about_administration(to: &mut Connection, kind: &str) -> Option<Reply> {
+    Some(match kind {
+        "AlterPartitionReassignments" => {
+            ask(to, 1, reassign("bravo.orders", &[(0, Some(vec![1]))])).await
+        }
+        "ElectLeaders" => ask(to, 2, elect("bravo.orders")).await,
+        "DescribeQuorum" => ask(to, 2, quorum()).await,
+        "UpdateFeatures" => ask(to, 2, wire::UpdateFeaturesRequest::default()).await,
+        "ListConfigResources" => ask(to, 1, wire::ListConfigResourcesRequest::default()).await,
+        "AlterUserScramCredentials" => ask(to, 0, set_password("charlie", "secret", 4_096)).await,
         _ => return None,
     })
 }

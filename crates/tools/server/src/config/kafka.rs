@@ -1,5 +1,7 @@
 //! The port for Kafka's clients.
 
+use std::time::Duration;
+
 use flotilla_client::NodeId;
 use flotilla_kafka::KafkaConfig;
 
@@ -71,8 +73,9 @@ impl KafkaPort {
                 default_partitions: checked.get(&settings::KAFKA_DEFAULT_PARTITIONS) as u32,
                 write_stall_timeout: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
                 drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
-                login_lifetime: Some(duration(checked, &settings::KAFKA_REAUTHENTICATE_MS))
-                    .filter(|time| !time.is_zero()),
+                login_lifetime: checked
+                    .get(&settings::KAFKA_REAUTHENTICATE_MS)
+                    .map(Duration::from_millis),
                 ..usual
             },
             advertised: main?,

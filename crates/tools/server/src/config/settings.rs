@@ -447,8 +447,9 @@ settings! {
         "Whether a topic is created when a Kafka client asks for it, unless the client turns this off.";
     KAFKA_DEFAULT_PARTITIONS: Number = Number::count(1, 4_096), "kafka.default_partitions", default Some(&"1"),
         "Number of partitions of a topic that a Kafka client creates without choosing one. Kafka calls it num.partitions.";
-    KAFKA_REAUTHENTICATE_MS: Number = Number::milliseconds(0, 24 * HOUR_MS), "kafka.reauthenticate_ms", default Some(&"0"),
-        "Time after which a Kafka client must repeat SASL, or its connection is closed. 0 means never.";
+    KAFKA_REAUTHENTICATE_MS: NumberOrOff = NumberOrOff(Number::milliseconds(100, 24 * HOUR_MS)),
+        "kafka.reauthenticate_ms", default Some(&"off"),
+        "Time after which a Kafka client must repeat SASL. Otherwise its connection is closed at the next request.";
 
     TEXT_CREATE_TOPICS: Switch = Switch, "text.create_topics", default Some(&"on"),
         "Whether publishing to a missing topic with the text protocol creates the topic, with one partition.";
