@@ -92,6 +92,15 @@ export interface components {
             severity: string;
             subject?: components["schemas"]["SubjectBody"] | null;
         };
+        CommitBody: {
+            group?: string | null;
+            offsets?: components["schemas"]["OffsetBody"][] | null;
+            records?: components["schemas"]["NewRecord"][] | null;
+        };
+        CommittedBody: {
+            duplicate: boolean;
+            records: components["schemas"]["PublishedBody"][];
+        };
         ConnectorBody: {
             changes?: components["schemas"]["ChangesBody"] | null;
             config: {
@@ -519,6 +528,8 @@ export interface components {
             code: string;
             definite: boolean;
             detail: string;
+            /** Format: int64 */
+            end_offset?: number | null;
             quota?: string | null;
             reason?: string | null;
             retryable: boolean;
@@ -951,6 +962,32 @@ export interface components {
         TracesBody: {
             messages: components["schemas"]["MessageTraceBody"][];
             searched?: components["schemas"]["SearchedBody"] | null;
+        };
+        TransactionBody: {
+            groups: string[];
+            partitions: components["schemas"]["TransactionPartitionBody"][];
+            transaction: components["schemas"]["TransactionLine"];
+        };
+        TransactionLine: {
+            id: string;
+            /** Format: int64 */
+            open_for_ms?: number | null;
+            /** Format: int32 */
+            producer_epoch: number;
+            /** Format: int64 */
+            producer_id: number;
+            state: string;
+            /** Format: int64 */
+            timeout_ms: number;
+        };
+        TransactionPartitionBody: {
+            /** Format: int32 */
+            partition: number;
+            topic: string;
+        };
+        TransactionsBody: {
+            next?: string | null;
+            transactions: components["schemas"]["TransactionLine"][];
         };
         VerificationBody: {
             automatic: boolean;

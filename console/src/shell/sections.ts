@@ -2,6 +2,7 @@ import {
   CalendarClock,
   DatabaseZap,
   Gauge,
+  GitCommitHorizontal as Commit,
   KeyRound,
   Layers,
   type LucideIcon,
@@ -30,6 +31,8 @@ import { SubscriptionsPage } from '../pages/subscriptions/SubscriptionsPage';
 import { TopicPage } from '../pages/topics/TopicPage';
 import { TopicsPage } from '../pages/topics/TopicsPage';
 import { TracePage } from '../pages/TracePage';
+import { TransactionPage } from '../pages/transactions/TransactionPage';
+import { TransactionsPage } from '../pages/transactions/TransactionsPage';
 import { links } from '../routing/links';
 import type { Route } from '../routing/route';
 
@@ -51,6 +54,7 @@ export const SECTIONS: Section[] = [
   { href: links.nodes,         title: 'Nodes',           key: 'n', icon: Server,        page: NodesPage,         itemPage: NodePage },
   { href: links.topics,        title: 'Topics',          key: 't', icon: Layers,        page: TopicsPage,        itemPage: TopicPage },
   { href: links.groups,        title: 'Consumer groups', key: 'g', icon: Users,         page: GroupsPage,        itemPage: GroupPage },
+  { href: links.transactions,  title: 'Transactions',    key: 'x', icon: Commit,        page: TransactionsPage,  itemPage: TransactionPage },
   { href: links.subscriptions, title: 'Subscriptions',   key: 's', icon: Webhook,       page: SubscriptionsPage, itemPage: SubscriptionPage },
   { href: links.scheduled,     title: 'Scheduled',       key: 'd', icon: CalendarClock, page: ScheduledPage },
   { href: links.connectors,    title: 'Connectors',      key: 'c', icon: DatabaseZap,   page: ConnectorsPage,    itemPage: ConnectorPage },

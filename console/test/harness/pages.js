@@ -18,6 +18,7 @@ export const SHOP_PAGES = [
   ['/subscriptions/invoicing/dead-letters', 'order_id'],
   ['/subscriptions/invoicing/settings', 'max_attempts'],
   ['/scheduled', 'clicks'],
+  ['/transactions', 'No open transactions'],
   ['/connectors', 'No connectors'],
   ['/services', 'other clients'],
   ['/services/mail', 'mail-2'],

@@ -34,7 +34,7 @@ export const grant: Change = {
       <Field
         label="Resource"
         name="resource"
-        hint="topic:NAME, group:NAME, job:NAME, service:TYPE, connector:NAME, secret:NAME, cluster or access. In a name, * matches anything."
+        hint="topic:NAME, group:NAME, transaction:ID, job:NAME, service:TYPE, connector:NAME, secret:NAME, cluster or access. In a name, * matches anything."
         required
       />
     </>
