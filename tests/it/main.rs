@@ -25,3 +25,4 @@ mod services;
 mod support;
 mod text;
 mod topics;
+mod transactions;

@@ -275,3 +275,35 @@ fn a_partition_with_a_pending_offset_goes_to_no_other_member() {
     assert_eq!(share(&state, "b").0.len(), 1);
     assert_eq!(committed(&state), None);
 }
+
+#[test]
+fn an_id_for_one_commit_is_initialized_until_it_has_committed() {
+    let init_once = |state: &mut CoordinatorState| -> Outcome {
+        let command = TransactionCommand::InitOnce {
+            id: the_id(),
+            timeout_ms: 1_000,
+            spare: Some(ProducerId::new(1)),
+        };
+        run(state, command).map(Option::unwrap)
+    };
+    let (mut of_producer, _, _) = with_open_transaction();
+    let invalid: Outcome = Err(TransactionRejection::InvalidState);
+    assert_eq!(init_once(&mut of_producer), invalid);
+
+    let mut state = CoordinatorState::new();
+    let first = init_once(&mut state).unwrap().producer;
+    enlist(&mut state, first, 1).unwrap();
+    let second = init_once(&mut state).unwrap().producer;
+    let late = decide(&mut state, first, Verdict::Commit, 2);
+    assert_eq!(late, Err(TransactionRejection::Fenced));
+    finish(&mut state);
+    enlist(&mut state, second, 1).unwrap();
+    decide(&mut state, second, Verdict::Commit, 2).unwrap();
+    finish(&mut state);
+    for stale in [first, second] {
+        decide(&mut state, stale, Verdict::Abort, 2).unwrap_err();
+    }
+    assert_eq!(init(&mut state, None, 2), invalid);
+    let again = init_once(&mut state);
+    assert_eq!(again, Err(TransactionRejection::AlreadyCommitted));
+}
