@@ -235,6 +235,14 @@ groups:
           summary: 'Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}'
           description: 'Its consumers are too slow, or one hangs. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#consumer-lag'
+      - alert: FlotillaTransactionDelaysReaders
+        expr: flotilla_transactions_oldest_seconds > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A transaction that node {{ $labels.instance }} coordinates has not ended after {{ $value | humanizeDuration }}'
+          description: 'Readers of its partitions get no later records. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#open-transactions'
       - alert: FlotillaRecordsMissed
         expr: >-
           increase(flotilla_broker_group_missed_records_total[30m]) > 0

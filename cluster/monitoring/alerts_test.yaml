@@ -233,6 +233,17 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaConsumerLag"}', value: 1}]
+  - name: TransactionDelaysReaders
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_transactions_oldest_seconds', values: '0+15x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaTransactionDelaysReaders"}', value: 1}]
   - name: RecordsMissed
     interval: 1m
     input_series:
