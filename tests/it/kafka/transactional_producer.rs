@@ -112,6 +112,18 @@ impl Producer {
     }
 
     pub(super) async fn write(&mut self, partition: usize, value: &str, attributes: u8) -> i16 {
+        let id = self.name.clone();
+        self.write_as(&id, partition, value, attributes).await
+    }
+
+    /// Like `write`, but the request names the transactional id `id`.
+    pub(super) async fn write_as(
+        &mut self,
+        id: &str,
+        partition: usize,
+        value: &str,
+        attributes: u8,
+    ) -> i16 {
         let mut bytes = batch(value).to_vec();
         bytes[22] |= attributes;
         bytes[43..51].copy_from_slice(&self.id.0.to_be_bytes());
@@ -121,7 +133,7 @@ impl Producer {
         bytes[17..21].copy_from_slice(&checksum.to_be_bytes());
         let version = if self.version < NEWEST { 9 } else { 12 };
         let mut request = produce(&MetadataResponseTopic::default(), version, bytes.into())
-            .with_transactional_id(Some(text(&self.name).into()));
+            .with_transactional_id(Some(text(id).into()));
         request.topic_data[0].name = topic_name(&self.name);
         request.topic_data[0].partition_data[0].index = partition as i32;
         let response = self.connection.ask(version, &request).await;

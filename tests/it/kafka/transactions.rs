@@ -288,6 +288,10 @@ async fn write_wrong_batches(node: &Node) {
     assert_eq!(outside, INVALID_TXN_STATE);
     assert_eq!(producer.send(0, "committed").await, 0);
     assert_eq!(producer.write(0, "plain", 0).await, INVALID_TXN_STATE);
+    let foreign = producer
+        .write_as("other", 0, "foreign", TRANSACTIONAL)
+        .await;
+    assert_eq!(foreign, INVALID_PRODUCER_ID_MAPPING);
     let control = producer.write(0, "control", TRANSACTIONAL | CONTROL).await;
     assert_eq!(control, INVALID_RECORD);
     assert_eq!(producer.commit().await, 0);

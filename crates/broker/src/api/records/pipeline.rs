@@ -319,7 +319,8 @@ impl Pipeline {
         let submitted = Instant::now();
         let unknown = UnknownProducer::of(arrival, self.node.state().format_level(), now);
         let rule = unknown.rule(self.in_flight.len());
-        let terms = arrival.intent.terms(rule, &self.transactions, located);
+        let (started, deadline, intent) = (arrival.started, arrival.deadline, &arrival.intent);
+        let terms = intent.terms(rule, &self.transactions, located, deadline);
         let mut submitting = Box::pin(submission.submit(partition.clone(), terms, now));
         let taken = match timeout_at(arrival.deadline, &mut submitting).await {
             Ok(Ok(taken)) => taken,
@@ -335,7 +336,6 @@ impl Pipeline {
             }
         };
         let (node, located) = (self.node.clone(), located.clone());
-        let (started, deadline) = (arrival.started, arrival.deadline);
         let batch = taken.batch.as_ref();
         let (record_count, bytes) =
             batch.map_or((0, 0), |batch| (batch.record_count(), batch.len()));

@@ -9,6 +9,7 @@
 //! them again.
 
 mod calls;
+mod confirmed;
 mod led_id;
 mod listing;
 mod maintenance;

@@ -8,6 +8,7 @@ use flotilla_state::metadata::FormatLevel;
 use flotilla_state::transaction::{TransactionNumber, Verdict};
 use flotilla_types::{ErrorCode, PartitionId, ProducerEpoch, ProducerId};
 
+use super::confirmed::ConfirmedProducers;
 use super::meters::TransactionMeters;
 use super::progress::Progress;
 use super::refusal::require_accepted;
@@ -25,11 +26,12 @@ pub(crate) struct TransactionService {
     pub(super) metadata: Arc<MetadataService>,
     pub(super) progress: Progress,
     pub(super) meters: TransactionMeters,
+    confirmed: ConfirmedProducers,
     /// For the tasks that send markers, which outlive their calls.
     pub(super) this: Weak<Self>,
 }
 
-/// The first batch of a transaction in a partition.
+/// A batch that may be the first of its transaction in a partition.
 #[derive(Clone, Copy)]
 pub(crate) struct FirstBatch<'a> {
     pub(crate) transactional_id: &'a str,
@@ -47,8 +49,14 @@ impl TransactionService {
             metadata,
             progress: Progress::default(),
             meters: TransactionMeters::new(),
+            confirmed: ConfirmedProducers::default(),
             this: Weak::clone(this),
         })
+    }
+
+    /// Whether `number_for` has found that the producer of a batch belongs to its transactional id.
+    pub(crate) fn is_confirmed(&self, batch: FirstBatch<'_>) -> bool {
+        self.confirmed.contains(batch)
     }
 
     /// The number of the transaction that a batch belongs to. The caller has checked access to the transactional id and to
@@ -80,6 +88,7 @@ impl TransactionService {
             ApiError::new(ErrorCode::Overloaded, message)
         })?;
         require_accepted(id.as_str(), enlisted.refusal())?;
+        self.confirmed.insert(batch);
         Ok(TransactionNumber::new(enlisted.number))
     }
 

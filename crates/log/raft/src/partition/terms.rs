@@ -20,6 +20,8 @@ pub struct AppendTerms<'a> {
     /// The transaction that the coordinator has named for a transactional batch. Without it, the batch belongs to the open
     /// transaction of its producer, or fails with [`Rejection::TransactionUnknown`]. All nodes must support format level 2.
     pub transaction: Option<TransactionNumber>,
+    /// Without `transaction`, a new transactional batch fails with [`Rejection::TransactionUnknown`] even if one is open.
+    pub needs_coordinator: bool,
     /// The batch fails with [`Rejection::UnexpectedOffset`] unless it gets this offset, or is a duplicate.
     pub expected_offset: Option<Offset>,
 }
@@ -66,6 +68,10 @@ impl<'a> AppendTerms<'a> {
         }
         let extra = match producer {
             Some(producer) if batch.is_transactional() => {
+                if self.needs_coordinator && self.transaction.is_none() {
+                    let producer = producer.id;
+                    return Step::Refuse(Rejection::TransactionUnknown { producer });
+                }
                 match state.check_transactional(producer, self.transaction, pending) {
                     TransactionAdmission::In(number) => Extra::Transaction(number, first),
                     TransactionAdmission::Pending => return Step::Wait,

@@ -12,7 +12,9 @@ use flotilla_state::groups::transactions::TransactionalId;
 use flotilla_state::metadata::FormatLevel;
 use flotilla_state::partition::{FirstBatchRule, Rejection};
 use flotilla_types::{ErrorCode, Offset, PartitionId, SourcePosition, Timestamp};
+use tokio::time::{Instant, timeout_at};
 
+use crate::api::records::response::timed_out;
 use crate::api::records::submission::SubmitError;
 use crate::api::transactions::{FirstBatch, TransactionService};
 use crate::core::errors;
@@ -36,6 +38,7 @@ pub(crate) struct Terms {
     rule: FirstBatchRule,
     expected_offset: Option<Offset>,
     enlisting: Option<Enlisting>,
+    deadline: Instant,
 }
 
 /// How to find the transaction of a first batch.
@@ -119,9 +122,11 @@ impl Intent {
         rule: FirstBatchRule,
         service: &Arc<TransactionService>,
         located: &Located,
+        deadline: Instant,
     ) -> Terms {
         Terms {
             rule,
+            deadline,
             expected_offset: self.expected_offset,
             enlisting: self.transaction.clone().map(|transaction| Enlisting {
                 service: Arc::clone(service),
@@ -136,7 +141,8 @@ impl Intent {
 }
 
 impl Terms {
-    /// Only the first batch of a transaction in a partition waits for the coordinator.
+    /// Only the first batch of a transaction in a partition waits for the coordinator, and the first that this node sees
+    /// of a producer.
     pub(crate) async fn submit(
         &self,
         batch: &RecordBatch,
@@ -144,10 +150,22 @@ impl Terms {
         partition: &Partition,
         now: Timestamp,
     ) -> Result<Ticket, SubmitError> {
+        let enlisting = self.enlisting.as_ref().zip(batch.producer());
+        let asking = enlisting.map(|(enlisting, producer)| {
+            let first = FirstBatch {
+                transactional_id: &enlisting.transaction.id,
+                producer: producer.id,
+                epoch: producer.epoch,
+                partition: enlisting.partition,
+                enlists: enlisting.transaction.joins,
+            };
+            (&enlisting.service, first)
+        });
         let mut terms = AppendTerms {
             position,
             rule: self.rule,
             transaction: None,
+            needs_coordinator: asking.is_some_and(|(service, first)| !service.is_confirmed(first)),
             expected_offset: self.expected_offset,
         };
         let submitted = partition.submit_with(batch, terms, now).await;
@@ -155,18 +173,12 @@ impl Terms {
             submitted,
             Err(AppendError::Rejected(Rejection::TransactionUnknown { .. }))
         );
-        let (true, Some(enlisting), Some(producer)) = (is_first, &self.enlisting, batch.producer())
-        else {
+        let (true, Some((service, first))) = (is_first, asking) else {
             return submitted.map_err(SubmitError::Append);
         };
-        let first = FirstBatch {
-            transactional_id: &enlisting.transaction.id,
-            producer: producer.id,
-            epoch: producer.epoch,
-            partition: enlisting.partition,
-            enlists: enlisting.transaction.joins,
-        };
-        let number = Box::pin(enlisting.service.number_for(first)).await;
+        // After the deadline, the client may have aborted, and the number could be that of its next transaction.
+        let number = timeout_at(self.deadline, Box::pin(service.number_for(first))).await;
+        let number = number.map_err(|_| SubmitError::Refused(timed_out()))?;
         terms.transaction = Some(number.map_err(SubmitError::Refused)?);
         let submitted = partition.submit_with(batch, terms, now).await;
         submitted.map_err(SubmitError::Append)
