@@ -9,7 +9,7 @@ use tonic::Response;
 
 use super::PublicTransactionService;
 use super::producer::{indefinite, public_producer};
-use crate::api::transactions::{read_id, require_accepted};
+use crate::api::transactions::{check_support, read_id, require_accepted};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
 use crate::core::node::Node;
@@ -36,16 +36,15 @@ impl LocalCall for v1::ListTransactionsRequest {
         service: &PublicTransactionService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
+        // `doctor` and the console also ask during an upgrade, and must not wait for it.
+        if check_support(&service.node).is_err() {
+            return Ok(Response::new(v1::ListTransactionsResponse::default()));
+        }
         let list = internal::ListTransactionsRequest {
             id_pattern: String::new(),
             older_than_ms: None,
         };
-        let listed = match service.ask(list, &origin).await {
-            Err(error) if error.reason() == Some(ErrorReason::TransactionsUnsupported) => {
-                return Ok(Response::new(v1::ListTransactionsResponse::default()));
-            }
-            listed => listed?,
-        };
+        let listed = service.ask(list, &origin).await?;
         let now = service.node.now();
         Ok(listed.map(|listed| {
             let all = listed.transactions.into_iter();

@@ -24,5 +24,5 @@ mod subjects;
 
 pub(crate) use maintenance::maintain;
 pub(crate) use refusal::require_accepted;
-pub(crate) use service::{FirstBatch, TransactionService};
+pub(crate) use service::{FirstBatch, TransactionService, check_support};
 pub(crate) use subjects::read_id;

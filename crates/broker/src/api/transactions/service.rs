@@ -114,7 +114,7 @@ impl TransactionService {
 }
 
 /// Fails while some nodes run an earlier release, with an error that clients do not retry.
-pub(super) fn check_support(node: &Node) -> Result<(), ApiError> {
+pub(crate) fn check_support(node: &Node) -> Result<(), ApiError> {
     if node.state().format_level() >= LEVEL {
         return Ok(());
     }
