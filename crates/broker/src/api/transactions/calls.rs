@@ -28,7 +28,9 @@ impl Call for internal::CheckSupportRequest {
     type Route = Local;
 
     // Every new connection of a Kafka client asks.
-    const CHECKS_AVAILABLE: bool = false;
+    async fn check_available(_: &TransactionService) -> Result<(), ApiError> {
+        Ok(())
+    }
 
     fn access(&self) -> Access<'_> {
         Access::Anyone

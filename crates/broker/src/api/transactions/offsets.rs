@@ -244,8 +244,14 @@ impl Call for internal::ListPendingOffsetsRequest {
     type Response = internal::ListPendingOffsetsResponse;
     type Route = ToCoordinator;
 
-    // Consumers ask whenever they read their offsets, also during an upgrade.
-    const CHECKS_AVAILABLE: bool = false;
+    // Consumers ask whenever they read their offsets, also during an upgrade. They take a refusal to mean that nothing
+    // is pending, so it must not come from metadata that is out of date.
+    async fn check_available(service: &TransactionService) -> Result<(), ApiError> {
+        if check_support(&service.node).is_err() {
+            service.node.catch_up().await?;
+        }
+        Ok(())
+    }
 
     fn validate(&self, node: &Node) -> Result<(), ApiError> {
         check_support(node)

@@ -34,9 +34,7 @@ impl<S: ApiService> Dispatcher<S> {
         if !S::SERVES_UNREGISTERED && !call.serves_unregistered() {
             majority::require_registered(self.0.node(), &origin).await?;
         }
-        if C::CHECKS_AVAILABLE {
-            self.0.check_available().await?;
-        }
+        C::check_available(&*self.0).await?;
         let copy_note = origin.copy_note();
         if let Some(payer) = origin.payer().filter(|_| call.written_bytes() > 0) {
             payer.admit(Rate::Write, call.written_bytes()).await?;

@@ -41,8 +41,13 @@ pub(crate) trait Call: Sized + Send + 'static {
 
     /// Whether the call is refused if a node of another cluster has sent it.
     const CHECKS_CLUSTER: bool = true;
-    /// Whether [`ApiService::check_available`] applies. A call that must not wait for it makes its own check.
-    const CHECKS_AVAILABLE: bool = true;
+
+    /// A call that must not wait for [`ApiService::check_available`] makes its own check.
+    fn check_available(
+        service: &Self::Service,
+    ) -> impl Future<Output = Result<(), ApiError>> + Send {
+        service.check_available()
+    }
 
     /// Who may make the call. It is checked on every node that the call passes.
     fn access(&self) -> Access<'_>;
