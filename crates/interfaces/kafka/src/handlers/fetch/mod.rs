@@ -76,6 +76,8 @@ pub(super) async fn handle(
     }
     response.throttle_for(allowance.debt(Rate::Read));
     write_head(response, version, KafkaError::NONE, set.session_id());
+    // After the head, because some clients never ask for a session again once they have got none.
+    set.release_refused();
     write_topics(response, set, is_incremental, version);
     response.end();
     set.end();

@@ -110,6 +110,18 @@ mod tests {
         assert_ne!(fetch(&mut set, (0, 0), max..max + 1).unwrap(), 0);
     }
 
+    #[test]
+    fn forbidden_partition_is_not_kept() {
+        let mut set = FetchSet::default();
+        let id = fetch(&mut set, (0, 0), 0..3).unwrap();
+        set.partitions[1].fetched.error = Some(KafkaError::TOPIC_AUTHORIZATION_FAILED);
+        set.release_refused();
+        set.end();
+        assert_eq!(set.partitions.len(), 2);
+        let next = fetch(&mut set, (id, 1), 0..0);
+        assert_eq!(next, Err(KafkaError::FETCH_SESSION_ID_NOT_FOUND));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn idle_connection_keeps_only_its_session() {
         for (epoch, kept_count) in [(-1, 0), (0, 3)] {

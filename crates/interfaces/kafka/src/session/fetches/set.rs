@@ -27,6 +27,12 @@ const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 /// A node keeps one partition for this much of its memory.
 const MEMORY_BYTES_PER_SLOT: usize = 16 << 10;
+/// The errors of a partition that is not worth a slot.
+const REFUSALS: [KafkaError; 3] = [
+    KafkaError::UNKNOWN_TOPIC_OR_PARTITION,
+    KafkaError::UNKNOWN_TOPIC_ID,
+    KafkaError::TOPIC_AUTHORIZATION_FAILED,
+];
 
 /// One permit for each partition that is kept.
 static SLOTS: Semaphore = Semaphore::const_new(KAFKA_KEPT_PARTITIONS_MAX);
@@ -104,6 +110,19 @@ impl FetchSet {
     /// The ID for the response.
     pub(crate) fn session_id(&self) -> i32 {
         self.session.map_or(NO_SESSION, |session| session.id)
+    }
+
+    /// Frees the slots of unknown and forbidden partitions. That ends the session, as the next request will learn.
+    pub(crate) fn release_refused(&mut self) {
+        for partition in &mut self.partitions {
+            let error = partition.fetched.error;
+            if error.is_some_and(|error| REFUSALS.contains(&error))
+                && partition.slot.take().is_some()
+            {
+                self.places.remove(&key_of(partition));
+                self.session = None;
+            }
+        }
     }
 
     /// Called when the response is written. Drops the partitions that cannot be kept.
