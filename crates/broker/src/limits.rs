@@ -51,7 +51,7 @@ pub(crate) const FETCH_WAIT_MS_MAX: u32 = 60_000;
 pub(crate) const TRANSACTION_TIMEOUT_MS_DEFAULT: u32 = 60_000;
 /// Timeout of a transaction that is made in one call, in milliseconds. Readers wait this long if its node fails.
 pub(crate) const SINGLE_COMMIT_TIMEOUT_MS: u32 = 15_000;
-/// Maximum timeout of a transaction, in milliseconds.
+/// Maximum timeout of a transaction, in milliseconds, unless `broker.transaction_timeout_ms_max` sets another.
 pub(crate) const TRANSACTION_TIMEOUT_MS_MAX: u32 = 15 * 60 * 1_000;
 /// Time without use after which a transactional id is forgotten, in milliseconds.
 pub(crate) const TRANSACTIONAL_ID_EXPIRY_MS: u64 = 7 * 24 * 60 * 60 * 1_000;

@@ -10,7 +10,9 @@ use flotilla_state::metadata::Zone;
 use flotilla_types::{ClusterId, NodeAddresses};
 
 use crate::core::auth::AuthConfig;
-use crate::limits::{GROUP_EXPIRY_MS, NODE_PRODUCE_BYTES_IN_FLIGHT_MAX};
+use crate::limits::{
+    GROUP_EXPIRY_MS, NODE_PRODUCE_BYTES_IN_FLIGHT_MAX, TRANSACTION_TIMEOUT_MS_MAX,
+};
 
 /// Configuration of one node's broker.
 #[derive(Clone, Debug)]
@@ -60,6 +62,8 @@ pub struct BrokerConfig {
     /// Minimum time for which a consumer group without members and offset commits is kept. It is never deleted
     /// before the records that its offsets refer to. Milliseconds; default one week.
     pub group_expiry_ms: u64,
+    /// Maximum timeout that a producer may set for its transactions. Milliseconds; default 900,000.
+    pub transaction_timeout_ms_max: u32,
     /// Timeout for completing produce requests in progress when the node stops. Milliseconds; default 5,000.
     pub shutdown_limit_ms: u64,
 }
@@ -87,6 +91,7 @@ impl BrokerConfig {
             leader_balance_patience_ms: 10_000,
             moves_max: 4,
             group_expiry_ms: GROUP_EXPIRY_MS,
+            transaction_timeout_ms_max: TRANSACTION_TIMEOUT_MS_MAX,
             shutdown_limit_ms: 5_000,
         }
     }

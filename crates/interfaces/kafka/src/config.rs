@@ -13,6 +13,8 @@ pub struct KafkaConfig {
     pub creates_topics: bool,
     /// The number of partitions of a new topic, unless the client chooses one.
     pub default_partitions: u32,
+    /// Only reported to tools. The broker enforces it.
+    pub transaction_timeout_max: Duration,
     pub connections_max: usize,
     /// Time after which a connection without a request is closed.
     pub idle_limit: Duration,
@@ -41,6 +43,7 @@ impl KafkaConfig {
             listener: KafkaListener::Main,
             creates_topics: true,
             default_partitions: 1,
+            transaction_timeout_max: Duration::from_secs(15 * 60),
             connections_max: 10_000,
             idle_limit: Duration::from_secs(10 * 60),
             login_lifetime: None,

@@ -26,7 +26,6 @@ use crate::api::kafka_messages::partition_messages;
 use crate::core::call::not_leader;
 use crate::core::errors;
 use crate::core::origin::Origin;
-use crate::limits::TRANSACTION_TIMEOUT_MS_MAX;
 
 /// Maximum time for which one call waits for markers. It is below the timeout of the call.
 const MARKERS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,7 +44,15 @@ impl LedId<'_> {
         request: internal::InitTransactionsRequest,
     ) -> Result<internal::InitTransactionsResponse, TransactionError> {
         let timeout_ms = request.timeout_ms;
-        if !(1..=TRANSACTION_TIMEOUT_MS_MAX).contains(&timeout_ms) {
+        let max_ms = self.service.node.config.transaction_timeout_ms_max;
+        if !(1..=max_ms).contains(&timeout_ms) {
+            // Kafka's response has no place for a message.
+            tracing::warn!(
+                id = %self.id,
+                timeout_ms,
+                max_ms,
+                "refused the timeout of a transactional producer: it must be from 1 to broker.transaction_timeout_ms_max"
+            );
             let refusal = TransactionRefusal::InvalidTimeout;
             return Err(TransactionError::Refused(refusal));
         }
@@ -70,9 +77,10 @@ impl LedId<'_> {
         request: internal::InitOnceRequest,
     ) -> Result<internal::InitTransactionsResponse, TransactionError> {
         let spare = self.spare_if_new().await?;
+        let max_ms = self.service.node.config.transaction_timeout_ms_max;
         let init = |needed: Option<ProducerId>| TransactionCommand::InitOnce {
             id: self.id.clone(),
-            timeout_ms: request.timeout_ms.clamp(1, TRANSACTION_TIMEOUT_MS_MAX),
+            timeout_ms: request.timeout_ms.min(max_ms).max(1),
             spare: needed.or(spare),
         };
         let producer = match self.propose(init).await {

@@ -79,7 +79,7 @@ pub(crate) fn require_accepted(id: &str, refusal: TransactionRefusal) -> Result<
         TransactionRefusal::InvalidTimeout => (
             ErrorCode::InvalidArgument,
             None,
-            "the timeout is out of range",
+            "the timeout is out of range: lower it, or raise broker.transaction_timeout_ms_max on the nodes",
         ),
         TransactionRefusal::Limit => (
             ErrorCode::CoordinatorFull,

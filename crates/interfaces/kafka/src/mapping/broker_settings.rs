@@ -79,7 +79,7 @@ fn own_values(config: &KafkaConfig, node: &NodeFacts<'_>) -> Vec<(&'static str, 
         ("offsets.topic.replication.factor", Short, factor.to_string()),
         ("process.roles", List, "broker,controller".to_owned()),
         ("socket.request.max.bytes", Int, KAFKA_REQUEST_BYTES_MAX.to_string()),
-        ("transaction.max.timeout.ms", Int, "900000".to_owned()),
+        ("transaction.max.timeout.ms", Int, config.transaction_timeout_max.as_millis().to_string()),
         ("transaction.state.log.replication.factor", Short, factor.to_string()),
     ]
 }

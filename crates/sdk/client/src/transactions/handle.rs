@@ -69,7 +69,8 @@ impl Transactions {
         }
     }
 
-    /// Sets the time after which the cluster aborts an open transaction: at most 15 minutes, by default 1 minute. The first
+    /// Sets the time after which the cluster aborts an open transaction: by default 1 minute, and at most
+    /// `broker.transaction_timeout_ms_max` of the nodes. The first
     /// [`begin`](Self::begin) sends it to the cluster.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {

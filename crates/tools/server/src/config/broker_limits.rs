@@ -14,6 +14,7 @@ pub(crate) struct BrokerLimits {
     pub(crate) leader_balance_patience_ms: u64,
     pub(crate) moves_max: usize,
     pub(crate) group_expiry_ms: u64,
+    pub(crate) transaction_timeout_ms_max: u32,
 }
 
 impl BrokerLimits {
@@ -26,6 +27,8 @@ impl BrokerLimits {
             leader_balance_patience_ms: checked.get(&settings::BROKER_LEADER_BALANCE_PATIENCE_MS),
             moves_max: to_usize(checked.get(&settings::BROKER_MOVES_MAX)),
             group_expiry_ms: checked.get(&settings::BROKER_GROUP_EXPIRY_MS),
+            transaction_timeout_ms_max: checked.get(&settings::BROKER_TRANSACTION_TIMEOUT_MS_MAX)
+                as u32,
         }
     }
 }

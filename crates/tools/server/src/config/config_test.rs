@@ -112,6 +112,8 @@ fn broker_defaults_are_those_of_the_broker() {
     let expected_ms = theirs.leader_balance_patience_ms;
     assert_eq!(broker.leader_balance_patience_ms, expected_ms);
     assert_eq!(ours.broker.moves_max, theirs.moves_max);
+    let timeout_ms_max = theirs.transaction_timeout_ms_max;
+    assert_eq!(ours.broker.transaction_timeout_ms_max, timeout_ms_max);
     assert_eq!(
         ours.stop.drain_limit.as_millis(),
         u128::from(theirs.shutdown_limit_ms)

@@ -71,6 +71,10 @@ impl KafkaPort {
                 connections_max: memory.connections(usual.connections_max),
                 creates_topics: checked.get(&settings::KAFKA_CREATE_TOPICS),
                 default_partitions: checked.get(&settings::KAFKA_DEFAULT_PARTITIONS) as u32,
+                transaction_timeout_max: duration(
+                    checked,
+                    &settings::BROKER_TRANSACTION_TIMEOUT_MS_MAX,
+                ),
                 write_stall_timeout: duration(checked, &settings::GATEWAY_WRITE_STALL_MS),
                 drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
                 login_lifetime: checked

@@ -313,6 +313,9 @@ settings! {
         "Minimum time for which a consumer group without members and offset commits is kept. A group is never \
          deleted while one of its topics still has records that the group has not read. All nodes of a cluster \
          should have the same value.";
+    BROKER_TRANSACTION_TIMEOUT_MS_MAX: Number = Number::milliseconds(60_000, 24 * HOUR_MS),
+        "broker.transaction_timeout_ms_max", default Some(&"900000"),
+        "Maximum timeout of a transaction, the same on all nodes. Kafka calls it transaction.max.timeout.ms.";
 
     AUTH_ENABLED: Switch = Switch, "auth.enabled", default Some(&"off"),
         "Enables authentication and access rules. Callers then need a token, an API key or a client certificate, \
