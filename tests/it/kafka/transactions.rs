@@ -2,7 +2,7 @@
 //! applications.
 
 use flotilla_client::Client;
-use flotilla_harness::cluster::Cluster;
+use flotilla_harness::cluster::{Cluster, ClusterOptions};
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use flotilla_harness::replicas::leader_of;
@@ -52,7 +52,14 @@ struct Node {
 
 impl Node {
     async fn start() -> Self {
-        let cluster = start(1).await;
+        let cluster = Cluster::start_with(ClusterOptions {
+            node_count: 1,
+            settings: vec![
+                ("listen.kafka", String::new()),
+                ("broker.transaction_timeout_ms_max", "3600000".to_owned()),
+            ],
+        })
+        .await;
         Self {
             address: cluster.nodes()[0].kafka_address(),
             client: cluster.client().await,
@@ -302,9 +309,11 @@ async fn write_wrong_batches(node: &Node) {
 
 async fn send_wrong_requests(node: &Node) {
     let mut producer = node.producer("requests", 4).await;
-    for timeout_ms in [-1, 0, 15 * 60_000 + 1] {
+    for timeout_ms in [-1, 0, 3_600_001] {
         assert_eq!(producer.init(timeout_ms).await, INVALID_TRANSACTION_TIMEOUT);
     }
+    let mut patient = node.producer("patient", 4).await;
+    assert_eq!(patient.init(3_600_000).await, 0);
     assert_eq!(producer.commit().await, INVALID_TXN_STATE);
     let errors = producer
         .add_partitions("requests", (0..10_000).collect())
