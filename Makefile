@@ -485,7 +485,7 @@ compare: build ## Compare the performance with Kafka and NATS, and write the fig
 .PHONY: bench-large
 bench-large: build ## Measure a cold replay of 6 GB, a start with 20 GB, ten times the load and the busiest threads, and write the figures into the documentation (needs 30 GB)
 	@.ci/deps kcat fio
-	@$(COMPARISON) measure $(DIST)/flotilla --publish --rows large $(COMPARE_ARGS)
+	@$(COMPARISON) measure $(DIST)/flotilla --publish --rows large --runs 3 $(COMPARE_ARGS)
 
 # A separate workspace, so that no other build compiles the client library of NATS.
 BUILD_COMPARE = $(CARGO) build --locked --profile dist --manifest-path benches/compare/Cargo.toml

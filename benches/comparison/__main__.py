@@ -14,6 +14,7 @@ from .results import Origin, Results, Series
 from .rows import QUICK_ROWS, ROWS, Row
 from .session import SYSTEMS, Session
 
+PROFILES = ("dist", "release", "debug")
 KAFKAS = {"kafka", "kafka-flush"}
 SIZES = {
     "runs": "runs of each system in each row",
@@ -56,8 +57,8 @@ def parser() -> argparse.ArgumentParser:
     add("--baseline", type=Path, help="another binary to compare with, built with the same profile")
     add("--baseline-name", help="its name in the tables (default: the name of its directory)")
     add("--commit", help="the commit of the binary (default: that of this clone)")
-    add("--profile", help="the build profile of the binary (default: the name of its directory)")
     add("--rows", help=f"rows, or the groups headline (default), large, faults and transactions, with commas: {', '.join(row.name for row in ROWS)}")
+    add("--profile", help="the build profile of the binary (default: according to Cargo's directory that it is in)")
     add("--systems", help=f"with commas (default: all): {', '.join(SYSTEMS)}")
     add("--quick", action="store_true", help="short runs of the main rows with Flotilla and Kafka; not accurate, and never published")
     add("--publish", action="store_true", help="write the results into the documentation if no run fails")
@@ -87,6 +88,7 @@ def measure(arguments: argparse.Namespace) -> None:
         tools.python()
     output = arguments.output or tools.BENCHES / "results" / time.strftime("compare-%Y%m%d-%H%M%S.json")
     commit = arguments.commit or run("git", "describe", "--always", "--dirty", "--exclude=*", directory=tools.BENCHES).strip()
+    profile = arguments.profile or (options.binary.parent.name if options.binary.parent.name in PROFILES else "unknown")
     measured: Results = {}
 
     def on_reading(series: Series) -> None:
@@ -94,7 +96,7 @@ def measure(arguments: argparse.Namespace) -> None:
         results.save(measured, output)
 
     with Session(options, arguments.data_dir) as session:
-        origin = Origin(commit, arguments.profile or options.binary.parent.name, machine.describe(session.directory), time.strftime("%F"))
+        origin = Origin(commit, profile, machine.describe(session.directory), time.strftime("%F"))
         print(f"the readings are saved in {output}", file=sys.stderr)
         for at, row in enumerate(rows):
             session.keep_only({column for later in rows[at:] for column in later.columns if later.group != "large"})

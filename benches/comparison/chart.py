@@ -10,7 +10,9 @@ PANELS = (
     ("java-1kib", "rate", "Kafka's Java producer, 1 KiB: records/s"),
     ("kcat-replay", "rate", "Replay by librdkafka, 1 KiB: records/s"),
     ("steady-20k", "p99", "p99 at 20,000 records/s: ms, lower is better"),
-    ("single", "p50", "One record at a time by librdkafka, p50: ms, lower is better"),
+    ("steady-2k", "p99", "p99 at 2,000 records/s: ms, lower is better"),
+    ("single", "p50", "One at a time by librdkafka, p50: ms, lower is better"),
+    ("one-at-a-time", "p50", "One at a time by the own client, p50: ms, lower is better"),
     ("produce-1kib", "rate", "Own client, produce 1 KiB: records/s"),
     ("replay", "rate", "Own client, replay 1 KiB: records/s"),
 )

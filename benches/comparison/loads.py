@@ -52,7 +52,8 @@ def steady(rate: int, session: Session, system: str) -> Readings:
             return follow(cluster, count, session.java.lines("steady", addresses, topic, rate, rate, count))
 
     if system != "nats":
-        measure(session.options.steady_seconds / 5)
+        # Without Kafka, nothing has warmed up the JVM of the clients.
+        measure(session.options.steady_seconds / 5 if session.is_kafka_warm else session.options.warm_up_seconds / 3)
     while True:
         yield measure(session.options.steady_seconds)
 
@@ -113,8 +114,8 @@ def kcat_replay(session: Session, system: str) -> Readings:
         cluster.check_count(topic, PARTITIONS, count)
 
         def replay() -> Reading:
-            # kcat ends only when it has this number of records.
-            return rate_of(count, lambda: cluster.kcat("-C", "-t", topic, "-o", "beginning", "-c", count, "-f", "", *KCAT_QUEUE))
+            # kcat ends only when it has this number of records. The offset is a number, so that no lookup precedes the first fetch.
+            return rate_of(count, lambda: cluster.kcat("-C", "-t", topic, "-o", 0, "-c", count, "-f", "", *KCAT_QUEUE))
 
         for _ in range(KCAT_WARM_UP_REPLAYS):
             replay()
@@ -165,7 +166,7 @@ def group_restarts(session: Session, system: str) -> Readings:
     cluster, file = session.kafka_protocol(system), session.directory / "keyed"
     file.write_text("".join(f"{number}:{'x' * 100}\n" for number in range(GROUP_RECORDS)))
     with cluster.topic(GROUP_PARTITIONS) as topic:
-        cluster.kcat("-P", "-t", topic, "-K", ":", "-l", file)
+        cluster.kcat("-P", "-t", topic, "-K", ":", "-l", file, "-X", "linger.ms=500")
         cluster.check_count(topic, GROUP_PARTITIONS, GROUP_RECORDS)
         while True:
             session.settle()
@@ -193,7 +194,7 @@ def timed_runs(session: Session, size: int, first_count: int, measure: Callable[
     """Two short runs warm up. The rate of a run gives the number of records of the next one."""
 
     def measure_after(previous: Reading, seconds: float) -> Reading:
-        return measure(max(100, min(int(previous["rate"] * seconds), RUN_BYTES_MAX // size)))
+        return measure(max(first_count, min(int(previous["rate"] * seconds), RUN_BYTES_MAX // size)))
 
     reading = measure_after(measure(first_count), session.options.seconds / 2)
     while True:
