@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use aws_lc_rs::pbkdf2;
-use flotilla_client::{AccessQuestion, Admin, NewTopic, PartitionIndex};
+use flotilla_client::{AccessQuestion, Admin, ErrorCode, NewTopic, PartitionIndex};
 use flotilla_harness::cluster::{Cluster, ClusterOptions};
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
@@ -93,6 +93,12 @@ async fn users_denials_and_group_settings_keep_teams_apart() {
     Box::pin(manage_a_user(cluster, &manager, &shop)).await;
     Box::pin(configure_a_group(cluster, &shop, &manager)).await;
     Box::pin(deny_writes(cluster, &admin, &manager, &shop)).await;
+
+    phase("a caller that may alter access creates keys, but none for an administrator");
+    let as_manager = guarded.client(&manager).await.unwrap();
+    let refused = as_manager.admin().create_key("bootstrap").await;
+    assert_eq!(refused.unwrap_err().code(), ErrorCode::PermissionDenied);
+    as_manager.admin().create_key("another").await.unwrap();
 
     phase("a connection can authenticate again, but only as the same principal");
     let to = &mut plain(cluster, &manager).await.unwrap();

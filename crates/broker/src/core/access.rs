@@ -6,11 +6,11 @@
 use flotilla_protocol::ApiError;
 use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_types::{ErrorCode, Principal, PrincipalKind, RaftGroupId};
+use flotilla_types::{ErrorCode, KeyName, Principal, PrincipalKind, RaftGroupId};
 
 use crate::core::node::Node;
 use crate::core::origin::Origin;
-use crate::core::{internal_access, majority};
+use crate::core::{errors, internal_access, majority};
 
 impl Node {
     /// Fails if no rule allows the operation, or if the caller's credentials are no longer valid.
@@ -142,6 +142,23 @@ impl Node {
         };
         let mut administrators = authenticator.config.administrators.iter();
         caller.kind() == PrincipalKind::Node || administrators.any(|one| is_same(one, caller))
+    }
+
+    /// Fails if the key or user is an administrator and the caller is not. Its credentials would give more than any rule can.
+    pub(crate) fn allow_credentials_for(
+        &self,
+        origin: &Origin,
+        name: &KeyName,
+    ) -> Result<(), ApiError> {
+        let holder = Principal::named(PrincipalKind::Key, name.as_str());
+        let holder = holder.map_err(|error| errors::invalid(error.to_string()))?;
+        if self.may_everything(&holder) && !self.may_everything(origin.caller()) {
+            let message = format!(
+                "{holder} is an administrator: only an administrator can create its key or change its passwords"
+            );
+            return Err(ApiError::new(ErrorCode::PermissionDenied, message));
+        }
+        Ok(())
     }
 
     pub(crate) fn denial_reason(

@@ -136,8 +136,9 @@ impl AccessService {
         }
     }
 
-    async fn create_key(&self, name: &str) -> Result<ApiKey, ApiError> {
+    async fn create_key(&self, origin: &Origin, name: &str) -> Result<ApiKey, ApiError> {
         let name = KeyName::parse(name)?;
+        self.node.allow_credentials_for(origin, &name)?;
         let (key, hash) = ApiKey::generate();
         let id = KeyId::parse(key.id().as_str());
         let id = id.expect("invariant: the id of a key that was made here is one");
@@ -354,8 +355,12 @@ impl Call for v1::CreateKeyRequest {
 }
 
 impl LocalCall for v1::CreateKeyRequest {
-    async fn handle(self, service: &AccessService, _: Origin) -> Result<Self::Response, ApiError> {
-        let key = service.create_key(&self.name).await?;
+    async fn handle(
+        self,
+        service: &AccessService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let key = service.create_key(&origin, &self.name).await?;
         Ok(v1::CreateKeyResponse {
             key: key.reveal().to_owned(),
         })

@@ -7,7 +7,7 @@ use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_state::access::{AccessAction, AccessKey, KeyHash, KeyId, Resource, ScramDigests};
 use flotilla_state::metadata::KafkaAdminCommand;
-use flotilla_types::{ErrorCode, KeyName, Principal, PrincipalKind};
+use flotilla_types::KeyName;
 
 use super::service::KafkaAdminService;
 use crate::core::audit::Change;
@@ -84,7 +84,7 @@ impl LocalCall for internal::ChangePasswordRequest {
             KeyName::parse(&self.user).map_err(|error| errors::invalid(error.to_string()))?;
         let mechanism = ScramMechanism::with_number(self.mechanism);
         let mechanism = mechanism.ok_or_else(|| errors::invalid("unknown SCRAM mechanism"))?;
-        refuse_administrator(node, &origin, &name)?;
+        node.allow_credentials_for(&origin, &name)?;
         node.catch_up().await?;
         let state = node.state();
         let known = state.access_keys().named(&name);
@@ -107,18 +107,6 @@ impl LocalCall for internal::ChangePasswordRequest {
         tracing::info!(user = %self.user, by = %origin.caller(), "password of a user changed");
         Ok(internal::ChangePasswordResponse { is_missing: false })
     }
-}
-
-/// The password of an administrator would give more than any rule can.
-fn refuse_administrator(node: &Node, origin: &Origin, name: &KeyName) -> Result<(), ApiError> {
-    let user = Principal::named(PrincipalKind::Key, name.as_str());
-    let user = user.map_err(|error| errors::invalid(error.to_string()))?;
-    if node.may_everything(&user) && !node.may_everything(origin.caller()) {
-        let message =
-            format!("{user} is an administrator: only an administrator can change its passwords");
-        return Err(ApiError::new(ErrorCode::PermissionDenied, message));
-    }
-    Ok(())
 }
 
 fn new_user(
