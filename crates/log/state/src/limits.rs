@@ -63,10 +63,14 @@ pub const COORDINATOR_JOBS_MAX: usize = 10_000;
 /// Maximum size of the settings of one topic that only Kafka has, in bytes.
 pub const TOPIC_KAFKA_SETTINGS_BYTES_MAX: usize = 16 << 10;
 
-/// Maximum number of transactional ids per coordinator.
+/// Maximum number of transactional ids of producers per coordinator.
 pub const COORDINATOR_TRANSACTIONAL_IDS_MAX: usize = 50_000;
-/// Time without use after which a transactional id makes room for a new one in a full coordinator, in milliseconds.
+/// Time without use after which the transactional id of a producer makes room for a new one in a full coordinator, in milliseconds.
 pub const TRANSACTIONAL_ID_EXPIRY_MS_MIN: u64 = 60 * 60 * 1_000;
+/// Maximum number of ids of transactions that are made in one call, per coordinator.
+pub const COORDINATOR_SINGLE_COMMITS_MAX: usize = 50_000;
+/// Time without use after which such an id makes room for a new one in a full coordinator, in milliseconds.
+pub const SINGLE_COMMIT_EXPIRY_MS_MIN: u64 = 5 * 60 * 1_000;
 /// Maximum number of partitions and consumer groups in one transaction.
 pub const TRANSACTION_PARTICIPANTS_MAX: usize = 20_000;
 /// Maximum number of partitions and consumer groups in all unfinished transactions of a coordinator.

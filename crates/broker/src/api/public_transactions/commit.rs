@@ -9,7 +9,7 @@ use std::time::Duration;
 use flotilla_batch::BatchProducer;
 use flotilla_batch::limits::BATCH_RECORDS_MAX;
 use flotilla_protocol::internal::v1 as internal;
-use flotilla_protocol::internal::v1::TransactionState;
+use flotilla_protocol::internal::v1::{TransactionRefusal, TransactionState};
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
@@ -116,6 +116,12 @@ impl LocalCall for v1::CommitRequest {
             timeout_ms: SINGLE_COMMIT_TIMEOUT_MS,
         };
         let response = service.ask(init, &origin).await.map_err(indefinite)?;
+        if response.refusal() == TransactionRefusal::Limit {
+            let message = format!(
+                "the coordinator of transactional id {id} has too many recent commits: retry later, or use a producer that keeps its id"
+            );
+            return Err(ApiError::new(ErrorCode::Overloaded, message));
+        }
         require_initialized(&id, response.refusal()).map_err(indefinite)?;
         let Some(producer) = response.producer else {
             return Ok(duplicate());

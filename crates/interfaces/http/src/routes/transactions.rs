@@ -54,7 +54,7 @@ pub(crate) struct TransactionsBody {
 /// Write records to several topics and commit offsets, all or nothing.
 ///
 /// At most one request with an id commits, so it can be repeated after any error. Ids are remembered for 7 days, and for at
-/// least 1 hour if the cluster has many of them.
+/// least 5 minutes if the cluster has many of them.
 #[utoipa::path(
     post,
     operation_id = "commit_transaction",

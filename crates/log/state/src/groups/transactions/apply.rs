@@ -2,14 +2,15 @@
 
 use flotilla_types::{Defect, ProducerId, Timestamp, partition_of_key};
 
-use super::table::is_idle;
+use super::table::{IdsByAge, is_idle};
 use super::transactional::{Ended, RETIRED};
 use super::{
     Decision, Participants, Producer, Transaction, TransactionCommand, TransactionPhase,
     TransactionRejection, TransactionStatus, Transactional, TransactionalId, Transactions,
 };
 use crate::limits::{
-    COORDINATOR_PARTICIPANTS_MAX, COORDINATOR_TRANSACTIONAL_IDS_MAX, COORDINATORS,
+    COORDINATOR_PARTICIPANTS_MAX, COORDINATOR_SINGLE_COMMITS_MAX,
+    COORDINATOR_TRANSACTIONAL_IDS_MAX, COORDINATORS, SINGLE_COMMIT_EXPIRY_MS_MIN,
     TRANSACTION_PARTICIPANTS_MAX, TRANSACTIONAL_ID_EXPIRY_MS_MIN,
 };
 use crate::transaction::{TransactionNumber, Verdict};
@@ -35,7 +36,7 @@ impl Transactions {
                         return Err(TransactionRejection::InvalidState);
                     }
                     Some(known) => known.init(*current, *spare)?,
-                    None => self.add(id, *spare, now)?,
+                    None => self.add(id, *spare, false, now)?,
                 }
                 self.require(id)?.timeout_ms = *timeout_ms;
                 id
@@ -75,15 +76,29 @@ impl Transactions {
             }
             TransactionCommand::Forget { before } => {
                 self.ids.retain(|_, known| !is_idle(known, *before));
+                self.by_age = IdsByAge::new(&self.ids);
                 return Ok(None);
             }
         };
-        let known = self.require(id)?;
+        self.note_use(id, now).map(Some)
+    }
+
+    fn note_use(
+        &mut self,
+        id: &TransactionalId,
+        now: Timestamp,
+    ) -> Result<TransactionStatus, TransactionRejection> {
+        let known = self.ids.get_mut(id);
+        let known = known.ok_or(TransactionRejection::UnknownProducer)?;
+        let by_age = self.by_age.of_kind(known.commits_once);
+        // The stored id is used again, so that the table and the index share its text.
+        let entry = by_age.take(&(known.active_at, id.clone()));
+        by_age.insert((now, entry.map_or_else(|| id.clone(), |(_, stored)| stored)));
         known.active_at = now;
-        Ok(Some(TransactionStatus {
+        Ok(TransactionStatus {
             producer: known.producer,
             number: known.transaction().map(|transaction| transaction.number),
-        }))
+        })
     }
 
     fn init_once(
@@ -98,23 +113,39 @@ impl Transactions {
                 return Err(TransactionRejection::AlreadyCommitted);
             }
             Some(known) => known.init(None, spare)?,
-            None => self.add(id, spare, now)?,
+            None => self.add(id, spare, true, now)?,
         }
-        let known = self.require(id)?;
-        known.commits_once = true;
-        Ok(known)
+        self.require(id)
     }
 
-    fn add(&mut self, id: &TransactionalId, spare: Option<ProducerId>, now: Timestamp) -> Applied {
+    fn add(
+        &mut self,
+        id: &TransactionalId,
+        spare: Option<ProducerId>,
+        commits_once: bool,
+        now: Timestamp,
+    ) -> Applied {
         let producer = spare.ok_or(TransactionRejection::NeedsProducerId)?;
-        // Some applications use a new id for each transaction.
-        if self.ids.len() >= COORDINATOR_TRANSACTIONAL_IDS_MAX {
-            let before = now.minus_millis(TRANSACTIONAL_ID_EXPIRY_MS_MIN);
-            let idle = self.ids.iter().filter(|(_, known)| is_idle(known, before));
-            let oldest = idle.min_by_key(|(_, known)| known.active_at);
-            let oldest = oldest.ok_or(TransactionRejection::Limit)?.0.clone();
-            self.ids.remove(&oldest);
+        let (count_max, expiry_ms) = if commits_once {
+            (COORDINATOR_SINGLE_COMMITS_MAX, SINGLE_COMMIT_EXPIRY_MS_MIN)
+        } else {
+            (
+                COORDINATOR_TRANSACTIONAL_IDS_MAX,
+                TRANSACTIONAL_ID_EXPIRY_MS_MIN,
+            )
+        };
+        let by_age = self.by_age.of_kind(commits_once);
+        // Some producers also use a new id for each transaction.
+        if by_age.len() >= count_max {
+            let before = now.minus_millis(expiry_ms);
+            let mut old = by_age.iter().take_while(|(at, _)| *at < before);
+            let oldest =
+                old.find(|(_, id)| self.ids.get(id).is_some_and(|known| is_idle(known, before)));
+            let oldest = oldest.ok_or(TransactionRejection::Limit)?.clone();
+            by_age.remove(&oldest);
+            self.ids.remove(&oldest.1);
         }
+        by_age.insert((now, id.clone()));
         let known = Transactional {
             producer: Producer::first(producer),
             previous: None,
@@ -122,7 +153,7 @@ impl Transactions {
             active_at: now,
             phase: TransactionPhase::Idle,
             last: None,
-            commits_once: false,
+            commits_once,
         };
         self.ids.insert(id.clone(), known);
         Ok(())

@@ -8,13 +8,16 @@ use super::transactional::RETIRED;
 use super::{
     Decision, ParticipantCommand, ParticipantStep, Participants, Producer, StageRejection,
     TransactionCommand, TransactionPhase, TransactionRejection, TransactionStatus, TransactionalId,
+    Transactions,
 };
 use crate::groups::kafka::KafkaCommit;
 use crate::groups::test_commands::{
     at, commit, coordinator, distribute, group_id, leave, partition, share, the_group,
 };
 use crate::groups::{CoordinatorCommand, CoordinatorOutcome, CoordinatorState};
-use crate::limits::TRANSACTION_PARTICIPANTS_MAX;
+use crate::limits::{
+    COORDINATOR_SINGLE_COMMITS_MAX, SINGLE_COMMIT_EXPIRY_MS_MIN, TRANSACTION_PARTICIPANTS_MAX,
+};
 use crate::transaction::{Marker, TransactionNumber, Verdict};
 
 type Outcome = Result<TransactionStatus, TransactionRejection>;
@@ -306,4 +309,37 @@ fn an_id_for_one_commit_is_initialized_until_it_has_committed() {
     assert_eq!(init(&mut state, None, 2), invalid);
     let again = init_once(&mut state);
     assert_eq!(again, Err(TransactionRejection::AlreadyCommitted));
+}
+
+#[test]
+fn single_commits_replace_only_their_own_expired_ids() {
+    let id = |number: usize| TransactionalId::parse(&number.to_string()).unwrap();
+    let spare = Some(ProducerId::new(1));
+    let once = |number: usize| TransactionCommand::InitOnce {
+        id: id(number),
+        timeout_ms: 1_000,
+        spare,
+    };
+    let (count, expiry) = (
+        COORDINATOR_SINGLE_COMMITS_MAX,
+        i64::try_from(SINGLE_COMMIT_EXPIRY_MS_MIN).unwrap(),
+    );
+    let mut table = Transactions::default();
+    for number in 0..count {
+        table.apply(&once(number), at(1)).unwrap();
+    }
+    let of_producer = TransactionCommand::Init {
+        id: the_id(),
+        timeout_ms: 1_000,
+        current: None,
+        spare,
+    };
+    table.apply(&of_producer, at(0)).unwrap();
+    table.apply(&once(0), at(2)).unwrap();
+    let early = table.apply(&once(count), at(1 + expiry));
+    assert_eq!(early, Err(TransactionRejection::Limit));
+    table.apply(&once(count), at(2 + expiry)).unwrap();
+    assert!(table.get(&id(1)).is_none());
+    assert!(table.get(&id(0)).is_some() && table.get(&the_id()).is_some());
+    assert_eq!(table.all().len(), count + 1);
 }

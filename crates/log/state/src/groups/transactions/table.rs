@@ -1,6 +1,6 @@
 //! All transactional ids of a coordinator, with functions to read them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_types::Timestamp;
 use minicbor::{Decode, Encode};
@@ -22,6 +22,38 @@ pub struct Transactions {
     pub(super) unfinished: BTreeMap<TransactionNumber, TransactionalId>,
     /// The sum of their participants.
     pub(super) participants: usize,
+    /// It follows from `ids`.
+    pub(super) by_age: IdsByAge,
+}
+
+/// The ids in the order of their last use. Each kind has its own limit, so that single commits cannot displace producers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct IdsByAge {
+    producers: BTreeSet<(Timestamp, TransactionalId)>,
+    single_commits: BTreeSet<(Timestamp, TransactionalId)>,
+}
+
+impl IdsByAge {
+    pub(super) fn new(ids: &BTreeMap<TransactionalId, Transactional>) -> Self {
+        let mut by_age = Self::default();
+        for (id, known) in ids {
+            by_age
+                .of_kind(known.commits_once)
+                .insert((known.active_at, id.clone()));
+        }
+        by_age
+    }
+
+    pub(super) const fn of_kind(
+        &mut self,
+        commits_once: bool,
+    ) -> &mut BTreeSet<(Timestamp, TransactionalId)> {
+        if commits_once {
+            &mut self.single_commits
+        } else {
+            &mut self.producers
+        }
+    }
 }
 
 #[derive(Default, Encode, Decode)]
@@ -114,6 +146,7 @@ impl TransactionsImage {
         }
         Ok(Transactions {
             count: self.count,
+            by_age: IdsByAge::new(&self.ids),
             ids: self.ids,
             unfinished,
             participants,
