@@ -99,10 +99,11 @@ pub(super) async fn add_offsets(
             leader_epoch: None,
         });
     }
+    let is_member = !request.member_id.is_empty();
     let claim = internal::MemberClaim {
         member_id: request.member_id,
         instance_id: None,
-        generation: generation.unwrap_or(0),
+        generation: generation.filter(|_| is_member).unwrap_or(0),
     };
     let add = internal::AddOffsetsRequest {
         transactional_id: id.to_owned(),
@@ -110,7 +111,7 @@ pub(super) async fn add_offsets(
         enlists: true,
         commit: Some(internal::KafkaCommitRequest {
             group_id: group.clone(),
-            claim: Some(claim).filter(|claim| !claim.member_id.is_empty()),
+            claim: Some(claim),
             offsets,
             full_name: None,
         }),
@@ -122,6 +123,10 @@ pub(super) async fn add_offsets(
         Refusal::GroupFull => (
             ErrorCode::GroupFull,
             "the group or its coordinator has reached a limit",
+        ),
+        Refusal::UnknownMember if !is_member => (
+            ErrorCode::GroupNotEmpty,
+            "the group has members, and the caller is not one of them",
         ),
         Refusal::UnknownMember => (ErrorCode::UnknownMember, "the group has no such member"),
         _ => (

@@ -157,16 +157,25 @@ impl CoordinatorCall for internal::StageOffsetsRequest {
         _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let commit = self.commit.unwrap_or_default();
-        let claim = commit.claim.map(|claim| read_claim(Some(claim)));
-        let staged = match claim.transpose() {
+        let commits = commit.offsets.into_iter().map(read_commit).collect();
+        let step = match commit.claim {
+            // Only Flotilla's own interfaces send an empty claim. Kafka's clients that are not members send none.
+            Some(claim) if claim == internal::MemberClaim::default() => {
+                Ok(ParticipantStep::StageIfEmpty(commits))
+            }
+            claim => {
+                let claim = claim.map(|claim| read_claim(Some(claim))).transpose();
+                claim.map(|claim| ParticipantStep::Stage { claim, commits })
+            }
+        };
+        let staged = match step {
             Err(rejection) => Err(StageRejection::Group(rejection)),
-            Ok(claim) => {
-                let commits = commit.offsets.into_iter().map(read_commit).collect();
+            Ok(step) => {
                 let command = ParticipantCommand {
                     group,
                     number: TransactionNumber::new(self.number),
                     producer: ProducerId::new(self.producer_id),
-                    step: ParticipantStep::Stage { claim, commits },
+                    step,
                 };
                 propose_for_group(service, coordinator, command).await?
             }

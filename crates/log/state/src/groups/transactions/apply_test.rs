@@ -10,7 +10,7 @@ use super::{
     TransactionCommand, TransactionPhase, TransactionRejection, TransactionStatus, TransactionalId,
     Transactions,
 };
-use crate::groups::kafka::KafkaCommit;
+use crate::groups::kafka::{KafkaCommit, KafkaRejection};
 use crate::groups::test_commands::{
     at, commit, coordinator, distribute, group_id, leave, partition, share, the_group,
 };
@@ -342,4 +342,17 @@ fn single_commits_replace_only_their_own_expired_ids() {
     assert!(table.get(&id(1)).is_none());
     assert!(table.get(&id(0)).is_some() && table.get(&the_id()).is_some());
     assert_eq!(table.all().len(), count + 1);
+}
+
+#[test]
+fn offsets_without_a_member_need_an_empty_group() {
+    let mut state = coordinator(&["a"]);
+    let alone = || ParticipantStep::StageIfEmpty(Vec::new());
+    let refused = step(&mut state, transaction(1), alone());
+    assert_eq!(
+        refused,
+        Err(StageRejection::Group(KafkaRejection::UnknownMember))
+    );
+    let _ = state.apply(&leave("a"));
+    step(&mut state, transaction(1), alone()).unwrap();
 }

@@ -127,4 +127,7 @@ pub enum ParticipantStep {
     /// Stores or drops the offsets.
     #[n(1)]
     Mark(#[cbor(n(0), with = "stored")] Verdict),
+    /// Like `Stage`, but refused with `UnknownMember` if the group has members.
+    #[n(2)]
+    StageIfEmpty(#[n(0)] Vec<KafkaCommit>),
 }

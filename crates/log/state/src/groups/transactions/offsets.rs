@@ -47,11 +47,20 @@ pub(in crate::groups) fn apply_participant(
     now: Timestamp,
 ) -> Result<(), StageRejection> {
     match &command.step {
-        ParticipantStep::Stage { .. } if state.ended.has(command.producer, command.number) => {
+        ParticipantStep::Stage { .. } | ParticipantStep::StageIfEmpty(_)
+            if state.ended.has(command.producer, command.number) =>
+        {
             Err(StageRejection::Ended)
         }
         ParticipantStep::Stage { claim, commits } => {
             stage(state, command, claim.as_ref(), commits, now).map_err(StageRejection::Group)
+        }
+        ParticipantStep::StageIfEmpty(commits) => {
+            let group = state.groups.get(&command.group);
+            if group.is_some_and(|group| !group.members.is_empty()) {
+                return Err(StageRejection::Group(KafkaRejection::UnknownMember));
+            }
+            stage(state, command, None, commits, now).map_err(StageRejection::Group)
         }
         ParticipantStep::Mark(verdict) => {
             state.ended.note(command.producer, command.number, now);
