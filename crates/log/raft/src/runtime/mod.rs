@@ -3,6 +3,8 @@
 //! A channel of tokio allocates room for 32 messages at once, and keeps several such blocks. For the four channels of an
 //! idle replica, this is 22 KB or more. With boxed messages it is 1 KB.
 
+mod watch;
+
 use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
@@ -12,8 +14,10 @@ use openraft_rt::{
     AsyncRuntime, Mpsc, MpscReceiver, MpscSender, MpscWeakSender, OptionalSend, SendError,
     TryRecvError,
 };
-use openraft_rt_tokio::{TokioInstant, TokioMutex, TokioOneshot, TokioRuntime, TokioWatch};
+use openraft_rt_tokio::{TokioInstant, TokioMutex, TokioOneshot, TokioRuntime};
 use tokio::sync::mpsc;
+
+use self::watch::SmallWatch;
 
 #[derive(Debug)]
 pub(crate) struct Runtime(TokioRuntime);
@@ -49,7 +53,7 @@ impl AsyncRuntime for Runtime {
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
     type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
     type Mpsc = BoxingMpsc;
-    type Watch = TokioWatch;
+    type Watch = SmallWatch;
     type Oneshot = TokioOneshot;
     type Mutex<T: OptionalSend + 'static> = TokioMutex<T>;
 
