@@ -46,6 +46,8 @@ pub(super) struct AppendRun<S> {
     /// Only the first response is awaited. `FuturesOrdered` would allocate for each request, and wake its own task.
     window: VecDeque<InFlight>,
     window_bytes: usize,
+    /// Expires at the deadline of the first request of the window, or earlier.
+    response_timer: Pin<Box<Sleep>>,
     /// The follower has said that it has no reader.
     is_unhurried: bool,
     held: Option<Request>,
@@ -79,6 +81,7 @@ impl<S: Stream<Item = Request> + Unpin> AppendRun<S> {
             timeout,
             window: VecDeque::new(),
             window_bytes: 0,
+            response_timer: Box::pin(sleep(timeout)),
             is_unhurried: false,
             held: None,
             hold_timer: Box::pin(sleep(Duration::ZERO)),
@@ -99,7 +102,7 @@ impl<S: Stream<Item = Request> + Unpin> AppendRun<S> {
             let is_holding = self.held.is_some();
             tokio::select! {
                 biased;
-                response = first_response(&mut self.window) => return Some(self.on_response(response)),
+                response = first_response(&mut self.window, self.response_timer.as_mut()) => return Some(self.on_response(response)),
                 request = self.input.next(), if may_send => match request {
                     Some(request) if self.is_unhurried && request.entries.is_empty() => self.hold(request),
                     Some(request) => {
@@ -170,12 +173,15 @@ impl<S: Stream<Item = Request> + Unpin> AppendRun<S> {
 }
 
 /// Never returns if the window is empty. It is safe to cancel this call.
-async fn first_response(window: &mut VecDeque<InFlight>) -> Result<Frame, ConnectionError> {
+async fn first_response(
+    window: &mut VecDeque<InFlight>,
+    timer: Pin<&mut Sleep>,
+) -> Result<Frame, ConnectionError> {
     let Some(first) = window.front_mut() else {
         return pending().await;
     };
     match &mut first.response {
-        Ok(response) => response.until(first.deadline).await,
+        Ok(response) => response.until(first.deadline, timer).await,
         Err(error) => Err(error.clone()),
     }
 }

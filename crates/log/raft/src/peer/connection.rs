@@ -18,7 +18,7 @@ use flotilla_protocol::internal::Hello;
 use flotilla_types::{NodeId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
-use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep, timeout_at};
+use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 
 use super::connector::{Connector, Destination};
 use super::frame::{Frame, FrameKind, OutgoingFrame};
@@ -222,16 +222,30 @@ impl PeerConnection {
 
 impl PendingResponse {
     pub(crate) async fn within(mut self, timeout: Duration) -> Result<Bytes, ConnectionError> {
-        let response = self.until(Instant::now() + timeout).await;
+        let deadline = Instant::now() + timeout;
+        let timer = std::pin::pin!(tokio::time::sleep_until(deadline));
+        let response = self.until(deadline, timer).await;
         response.map(|frame| frame.body)
     }
 
+    /// `timer` must not expire later than `deadline`. It is moved only when it expires, so that many requests can share it.
     /// It is safe to cancel this call. It must not be repeated after it has returned.
-    pub(super) async fn until(&mut self, deadline: Instant) -> Result<Frame, ConnectionError> {
-        match timeout_at(deadline, &mut self.receiver).await {
-            Ok(Ok(response)) => response,
-            Ok(Err(_)) => Err(ConnectionError::Broken(self.peer)),
-            Err(_) => Err(ConnectionError::Timeout(self.peer)),
+    pub(super) async fn until(
+        &mut self,
+        deadline: Instant,
+        mut timer: Pin<&mut Sleep>,
+    ) -> Result<Frame, ConnectionError> {
+        let peer = self.peer;
+        loop {
+            tokio::select! {
+                biased;
+                response = &mut self.receiver => return response.unwrap_or(Err(ConnectionError::Broken(peer))),
+                () = timer.as_mut() => {}
+            }
+            if timer.deadline() >= deadline {
+                return Err(ConnectionError::Timeout(peer));
+            }
+            timer.as_mut().reset(deadline);
         }
     }
 }

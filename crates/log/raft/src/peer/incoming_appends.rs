@@ -110,9 +110,10 @@ impl<'a> Readers<'a> {
     fn mark(&mut self, response: &mut OutgoingFrame) {
         let Some(cell) = self.cell else { return };
         if cell.is_watched() {
-            self.seen_at = Some(Instant::now());
+            (self.seen_at, self.is_unhurried) = (Some(Instant::now()), false);
+        } else if !self.is_unhurried {
+            self.is_unhurried = self.seen_at.is_none_or(|at| at.elapsed() > READER_MEMORY);
         }
-        self.is_unhurried = self.seen_at.is_none_or(|at| at.elapsed() > READER_MEMORY);
         if self.is_unhurried {
             response.set_unhurried();
         }
