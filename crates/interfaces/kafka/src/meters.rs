@@ -1,5 +1,7 @@
 //! Metrics of the port for Kafka's clients.
 
+use std::sync::OnceLock;
+
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 
 const CONNECTIONS: &str = "flotilla_kafka_connections";
@@ -26,6 +28,12 @@ impl Meters {
     }
 }
 
-pub(crate) fn count(api: &'static str) {
-    counter!(REQUESTS, "request" => api).increment(1);
+/// Counts a request. The counter is kept by the key of the API, because the registry would hash the name each time.
+pub(crate) fn count(key: i16, api: &'static str) {
+    static COUNTERS: [OnceLock<Counter>; 128] = [const { OnceLock::new() }; 128];
+    let register = || counter!(REQUESTS, "request" => api);
+    match usize::try_from(key).ok().and_then(|key| COUNTERS.get(key)) {
+        Some(kept) => kept.get_or_init(register).increment(1),
+        None => register().increment(1),
+    }
 }

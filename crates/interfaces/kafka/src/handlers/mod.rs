@@ -101,7 +101,7 @@ pub(crate) async fn begin(
     // The name of the client is never in the flexible form.
     let client_id = request.nullable_string()?.unwrap_or_default();
     let facts = ApiFacts::find(key).ok_or(FatalRequestError::UnknownApi(key))?;
-    meters::count(facts.name);
+    meters::count(key, facts.name);
     let call = Call {
         session: Arc::clone(session),
         facts,
