@@ -228,7 +228,7 @@ impl Client {
 
     /// Writes records to several topics and commits offsets, all or nothing. At most one call with the id of the transaction
     /// commits, so it can be repeated after any error, also by another process. Ids are remembered for 7 days, and for at
-    /// least 1 hour if the cluster has many of them.
+    /// least 5 minutes if the cluster has many of them.
     ///
     /// ```no_run
     /// # use flotilla_client::*;

@@ -15,7 +15,7 @@ pub struct GroupOffsets {
 impl Eq for GroupOffsets {}
 
 impl GroupOffsets {
-    /// Offsets of a reader that is not a member. They are accepted even if the group has members. Each is the offset of the
+    /// Offsets of a reader that is not a member. They are refused if the group has members. Each is the offset of the
     /// next record to read.
     pub fn new(
         group: &GroupId,
