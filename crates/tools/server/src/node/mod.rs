@@ -71,8 +71,7 @@ pub(crate) async fn run(
     let keyring = keyring.as_ref();
     let status = Arc::new(Status::new(config));
     let ports = Ports::reserve(&config.listen, &status.own_conditions).await?;
-    let tasks = TaskTracker::new();
-    let last = CancellationToken::new();
+    let (tasks, last) = (TaskTracker::new(), CancellationToken::new());
     tasks.spawn(memory::start(config, &status, last.clone()));
     let authenticator = Arc::new(callers::BrokerAuthenticator::default());
     let callers = Callers::new(authenticator.clone(), config.publish_limit);
