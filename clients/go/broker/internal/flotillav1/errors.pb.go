@@ -334,7 +334,7 @@ type ErrorDetail struct {
 	Retryable bool `protobuf:"varint,4,opt,name=retryable,proto3" json:"retryable,omitempty"`
 	// Set with NOT_LEADER: the current leader. Absent if the node knows no leader.
 	Leader *LeaderHint `protobuf:"bytes,5,opt,name=leader,proto3,oneof" json:"leader,omitempty"`
-	// Set with OFFSET_OUT_OF_RANGE: the offsets that can be read.
+	// Set with OFFSET_OUT_OF_RANGE, and with the reason `UNEXPECTED_OFFSET`: the offsets that can be read.
 	Offsets *OffsetRange `protobuf:"bytes,6,opt,name=offsets,proto3,oneof" json:"offsets,omitempty"`
 	// With RECORD_INVALID, in the answers of a produce stream: the refused records, in ascending order of their
 	// positions. The list can end before the last refused record. Empty if the node does not name them.

@@ -434,3 +434,97 @@ var Fetch_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "flotilla/v1/records.proto",
 }
+
+const (
+	Producers_DescribeProducers_FullMethodName = "/flotilla.v1.Producers/DescribeProducers"
+)
+
+// ProducersClient is the client API for Producers service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+type ProducersClient interface {
+	// Returns the producers that a partition remembers, and their open transactions. The caller needs the right to consume
+	// the topic.
+	DescribeProducers(ctx context.Context, in *DescribeProducersRequest, opts ...grpc.CallOption) (*DescribeProducersResponse, error)
+}
+
+type producersClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewProducersClient(cc grpc.ClientConnInterface) ProducersClient {
+	return &producersClient{cc}
+}
+
+func (c *producersClient) DescribeProducers(ctx context.Context, in *DescribeProducersRequest, opts ...grpc.CallOption) (*DescribeProducersResponse, error) {
+	out := new(DescribeProducersResponse)
+	err := c.cc.Invoke(ctx, Producers_DescribeProducers_FullMethodName, in, out, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// ProducersServer is the server API for Producers service.
+// All implementations must embed UnimplementedProducersServer
+// for forward compatibility
+type ProducersServer interface {
+	// Returns the producers that a partition remembers, and their open transactions. The caller needs the right to consume
+	// the topic.
+	DescribeProducers(context.Context, *DescribeProducersRequest) (*DescribeProducersResponse, error)
+	mustEmbedUnimplementedProducersServer()
+}
+
+// UnimplementedProducersServer must be embedded to have forward compatible implementations.
+type UnimplementedProducersServer struct {
+}
+
+func (UnimplementedProducersServer) DescribeProducers(context.Context, *DescribeProducersRequest) (*DescribeProducersResponse, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method DescribeProducers not implemented")
+}
+func (UnimplementedProducersServer) mustEmbedUnimplementedProducersServer() {}
+
+// UnsafeProducersServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ProducersServer will
+// result in compilation errors.
+type UnsafeProducersServer interface {
+	mustEmbedUnimplementedProducersServer()
+}
+
+func RegisterProducersServer(s grpc.ServiceRegistrar, srv ProducersServer) {
+	s.RegisterService(&Producers_ServiceDesc, srv)
+}
+
+func _Producers_DescribeProducers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeProducersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProducersServer).DescribeProducers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Producers_DescribeProducers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProducersServer).DescribeProducers(ctx, req.(*DescribeProducersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Producers_ServiceDesc is the grpc.ServiceDesc for Producers service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Producers_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "flotilla.v1.Producers",
+	HandlerType: (*ProducersServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "DescribeProducers",
+			Handler:    _Producers_DescribeProducers_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "flotilla/v1/records.proto",
+}
