@@ -356,7 +356,7 @@ mod tests {
             "flotilla consume a --pattern b",
             "flotilla consume a --pattern b --group g",
             "flotilla consume a --group g --partition 0",
-            "flotilla consume a --group a/b",
+            "flotilla consume a --group",
             "flotilla group describe",
             "flotilla group delete ..",
             "flotilla group reset g --to latest",
