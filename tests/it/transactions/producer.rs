@@ -36,7 +36,8 @@ async fn a_producer_commits_only_complete_transactions() {
         let offsets = consumer.offsets().unwrap();
         transactions.commit_offsets(offsets).await.unwrap();
         assert!(values(client, &name("invoices"), FIRST).await.is_empty());
-        assert!(committed(client).await.is_empty());
+        // The group got its start offset together with the partition.
+        assert_eq!(committed(client).await, [0]);
         if commits {
             transactions.commit().await.unwrap();
         } else {

@@ -24,7 +24,6 @@ mod offset_spec;
 mod pieces;
 mod records;
 mod request_items;
-mod rich_status;
 mod scheduled_topics;
 pub mod services;
 mod status_map;
@@ -34,6 +33,7 @@ mod subscription_topics;
 pub mod topics;
 mod trace_parent;
 
+pub use api_error::rich_status::{QUOTA_EXCEEDED, expects_bare_detail};
 pub use api_error::{
     ApiError, ErrorFacts, ErrorReason, LeaderHint, MissingMajority, OffsetRange, ReadMode,
     RefusedRecord, with_bare_detail,
@@ -49,7 +49,6 @@ pub use methods::public_method;
 pub use offset_spec::OffsetSpec;
 pub use pieces::{Pieces, PiecesWriter};
 pub use records::{MESSAGE_ID_HEADER, PacedByInterface};
-pub use rich_status::{QUOTA_EXCEEDED, expects_bare_detail};
 pub use scheduled_topics::{
     SCHEDULED_ID_HEADER, SCHEDULED_TOPIC, schedule_dead_letter_topic, schedule_job,
     schedule_progress_topic, schedule_redrives_topic, scheduled_letter, scheduled_message_id,

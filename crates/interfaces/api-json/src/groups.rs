@@ -18,7 +18,8 @@ pub struct GroupLine {
 }
 
 impl From<&(GroupSummary, String)> for GroupLine {
-    fn from((group, name): &(GroupSummary, String)) -> Self {
+    fn from(named: &(GroupSummary, String)) -> Self {
+        let (group, name) = named;
         Self {
             group: group.group.to_string(),
             name: (name != group.group.as_str()).then(|| name.clone()),

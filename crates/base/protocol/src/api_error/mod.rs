@@ -6,6 +6,7 @@
 
 mod missing_majority;
 mod reason;
+pub(crate) mod rich_status;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use tonic::{Code, Status};
 
 pub use self::missing_majority::{MissingMajority, ReadMode};
 pub use self::reason::ErrorReason;
-use crate::{rich_status, v1};
+use crate::v1;
 
 /// Why a request was refused or failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

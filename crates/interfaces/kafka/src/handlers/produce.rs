@@ -279,7 +279,8 @@ fn refused_records_of(receipt: &Result<AppendReceipt, ApiError>) -> Vec<(u32, St
         .collect()
 }
 
-fn write_refused_record(response: &mut Writer, (position, message): (u32, String)) {
+fn write_refused_record(response: &mut Writer, refused: (u32, String)) {
+    let (position, message) = refused;
     response.i32(position as i32);
     response.error_message(Some(&message));
     response.end();

@@ -138,6 +138,7 @@ mod tests {
 
     async fn travel(world: &Shared) {
         let delay = world.lock().delays.pop().unwrap_or(1);
+        // The delay of the network, on the paused clock.
         sleep(Duration::from_millis(delay)).await;
     }
 
@@ -187,6 +188,7 @@ mod tests {
                     connection = Arc::new(KnownTransaction::new());
                     travel(world).await; // The response to ApiVersions.
                 }
+                // The application works between two requests, on the paused clock.
                 sleep(WORK).await;
             }
             assert_eq!(world.lock().ended, Some(transaction));

@@ -112,7 +112,8 @@ impl Stored for Marker {
         )
     }
 
-    fn read((number, producer, epoch, verdict): Self::Body) -> Result<Self, DecodeError> {
+    fn read(body: Self::Body) -> Result<Self, DecodeError> {
+        let (number, producer, epoch, verdict) = body;
         Ok(Self {
             number: TransactionNumber::new(number),
             producer: ProducerId::new(producer),

@@ -100,11 +100,9 @@ fn a_node_needs_no_settings_at_all() {
 fn broker_defaults_are_those_of_the_broker() {
     let ours = Case::large().config();
     let theirs = flotilla_broker::BrokerConfig::new(ours.cluster.id, ours.addresses.clone());
-    assert_eq!(
-        ours.broker.produce_bytes_in_flight_max,
-        theirs.produce_bytes_in_flight_max
-    );
     let broker = &ours.broker;
+    let bytes_max = theirs.produce_bytes_in_flight_max;
+    assert_eq!(broker.produce_bytes_in_flight_max, bytes_max);
     assert_eq!(broker.retention_check_ms, theirs.retention_check_ms);
     assert_eq!(broker.leader_balance_ms, theirs.leader_balance_ms);
     let memory_bytes = theirs.compaction_memory_bytes;

@@ -46,9 +46,10 @@ pub(super) fn run(
 /// A command for the group `g`.
 pub(super) fn step(
     state: &mut CoordinatorState,
-    (number, producer): (TransactionNumber, ProducerId),
+    from: (TransactionNumber, ProducerId),
     step: ParticipantStep,
 ) -> Result<(), StageRejection> {
+    let (number, producer) = from;
     let command = ParticipantCommand {
         group: group_id("g"),
         number,
