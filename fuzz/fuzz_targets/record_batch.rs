@@ -46,10 +46,11 @@ fn read_and_rewrite(batch: &RecordBatch) {
     {
         match builder.push(*timestamp, key.as_deref(), value.as_deref(), headers) {
             Ok(()) => {}
-            // Compression may hold more than a builder takes, and another first record may be
+            // A batch may hold more bytes or records than a builder takes, and another first record may be
             // further away in time.
             Err(
                 BatchError::TooLarge { .. }
+                | BatchError::RecordCount { .. }
                 | BatchError::Record {
                     fault: RecordError::Timestamp,
                     ..
