@@ -478,7 +478,7 @@ bench-recovery: build ## Measure the way back after two of three disks with 3 GB
 
 COMPARISON := python3 -m benches.comparison
 .PHONY: compare
-compare: build ## Compare the performance with Kafka and NATS, and write the figures into the documentation, in about 20 minutes (COMPARE_ARGS="--quick": 3; needs Go 1.26)
+compare: build ## Compare the performance with Kafka and NATS, and write the figures into the documentation (COMPARE_ARGS="--quick"; needs Go 1.26)
 	@.ci/languages kcat libeatmydata1
 	@$(COMPARISON) measure $(DIST)/flotilla --publish $(COMPARE_ARGS)
 
