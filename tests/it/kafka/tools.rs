@@ -112,6 +112,13 @@ async fn users_denials_and_group_settings_keep_teams_apart() {
     }
     let refused = to.ask(2, &quorum()).await;
     assert_eq!(refused.error_code, CLUSTER_AUTHORIZATION_FAILED);
+
+    phase("a refused reassignment has the error for each partition, too");
+    let to = &mut plain(cluster, &shop).await.unwrap();
+    let refused = to.ask(1, &reassign("orders", &[(0, None)])).await;
+    assert_eq!(refused.error_code, CLUSTER_AUTHORIZATION_FAILED);
+    let partition = &refused.responses[0].partitions[0];
+    assert_eq!(partition.error_code, CLUSTER_AUTHORIZATION_FAILED);
 }
 
 pub(crate) fn reassign(

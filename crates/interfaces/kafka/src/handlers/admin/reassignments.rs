@@ -40,13 +40,15 @@ pub(super) async fn alter(
             .structures(|request| Ok((request.u32()?, request.nullable_array(Reader::i32)?)))?;
         Ok((topic, partitions))
     })?;
-    let outcomes = reassign_all(client, targets, may_change_factor, deadline).await;
+    let outcomes = reassign_all(client, &targets, may_change_factor, deadline).await;
     response.throttle_time();
     if call.version >= 1 {
         response.bool(may_change_factor);
     }
     write_error(response, outcomes.as_ref().err());
-    write_outcomes(response, outcomes.unwrap_or_default());
+    // Java's client counts the partitions of the response before it reports the error of the request.
+    let outcomes = outcomes.unwrap_or_else(|error| all_failed(targets, &error));
+    write_outcomes(response, outcomes);
     response.end();
     Ok(())
 }
@@ -90,6 +92,17 @@ pub(super) async fn list(client: &Client, request: &mut Reader, response: &mut W
     Ok(())
 }
 
+fn all_failed(targets: Targets, error: &ResponseError) -> Outcomes {
+    let mut outcomes = Outcomes::new();
+    for (topic, partitions) in targets {
+        let failed = partitions
+            .into_iter()
+            .map(|(index, _)| (index, Err(error.clone())));
+        outcomes.push((topic, failed.collect()));
+    }
+    outcomes
+}
+
 fn write_move(response: &mut Writer, placement: &PlacementMove) {
     let before = placement.from.iter().copied();
     let removed: Vec<_> = before.filter(|node| !placement.to.contains(node)).collect();
@@ -114,12 +127,12 @@ async fn moves(client: &Client) -> Result<BTreeMap<PartitionName, PlacementMove>
 
 async fn reassign_all(
     client: &Client,
-    targets: Targets,
+    targets: &Targets,
     may_change_factor: bool,
     deadline: Deadline,
 ) -> Result<Outcomes, ResponseError> {
     require_alter_cluster(client).await?;
-    let placements = Placements::of_topics(client, &targets).await?;
+    let placements = Placements::of_topics(client, targets.as_slice()).await?;
     let moves = moves(client).await?;
     let checks = Checks {
         placements,
@@ -132,13 +145,13 @@ async fn reassign_all(
     for (topic, partitions) in targets {
         let mut checked = Vec::new();
         for (index, target) in partitions {
-            let outcome = checks.check(&topic, index, target).map(|change| {
+            let outcome = checks.check(topic, *index, target.clone()).map(|change| {
                 changes.push(change);
                 places.push((outcomes.len(), checked.len()));
             });
-            checked.push((index, outcome));
+            checked.push((*index, outcome));
         }
-        outcomes.push((topic, checked));
+        outcomes.push((topic.clone(), checked));
     }
     let results = reassign_each(client, changes, deadline).await;
     for ((topic, partition), result) in places.into_iter().zip(results) {
