@@ -182,6 +182,7 @@ async fn http_commits_and_appends_conditionally() {
     );
     assert_problem(&ask(http, &many).await.unwrap(), 412, "VERSION_CONFLICT");
     for wrong in [
+        post("/v1/transactions/order-3/commit", &body).header("if-match", "4"),
         post("/publish/wide", &two).header("if-match", "0"),
         post("/publish/payments", &two).header("if-match", "soon"),
         (post("/publish/payments", &two).header("if-match", "4")).header("idempotency-key", "a"),
