@@ -146,7 +146,7 @@ const ACTIONS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::ProducerFenced,
-        "Stop this producer. A newer instance has replaced it.",
+        "If its transaction has timed out, abort it. If a newer instance has replaced this producer, stop it.",
     ),
     (
         ErrorCode::RecordInvalid,

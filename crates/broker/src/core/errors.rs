@@ -101,7 +101,7 @@ fn from_rejection(rejection: Rejection) -> ApiError {
             "send the missing batches first, or restart with a new producer id"
         }
         Rejection::ProducerFenced { .. } => {
-            "a newer instance of the producer is active: stop this one, or use a new producer id"
+            "if its transaction has timed out, abort it; if a newer instance of the producer is active, stop this one"
         }
         Rejection::UnknownProducer { .. } => "restart with a new producer id",
         Rejection::ProducerForgotten { .. } => {
@@ -470,6 +470,12 @@ mod tests {
             let api_error = from_append(&error);
             assert_eq!(api_error.code, code, "{error:?}");
             assert!(api_error.message.len() > error.to_string().len() + 2);
+            if matches!(
+                error,
+                AppendError::Rejected(Rejection::ProducerFenced { .. })
+            ) {
+                assert!(api_error.message.contains("timed out"));
+            }
         }
     }
 

@@ -94,6 +94,11 @@ impl Acl {
                 stored_id(name)
             }
             PREFIXED if is_plain => format!("{name}*"),
+            PREFIXED => {
+                return Err(
+                    "a prefix must consist of A-Z a-z 0-9 . _ -: for all resources, use the literal name *",
+                );
+            }
             _ => return Err("the resource must be *, or a name or prefix of A-Z a-z 0-9 . _ -"),
         };
         match self.resource_type {
@@ -178,6 +183,9 @@ mod tests {
             change(&mut acl);
             assert!(acl.to_rule().is_err(), "{acl:?}");
         }
+        let mut acl = Acl::from_rule("key:billing consume topic:*").unwrap();
+        acl.pattern_type = PREFIXED;
+        assert!(acl.to_rule().unwrap_err().contains("the literal name *"));
     }
 
     #[test]
