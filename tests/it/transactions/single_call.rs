@@ -94,11 +94,19 @@ async fn a_commit_is_atomic_and_takes_effect_once() {
     let error = client.commit(to_both("writer", "7")).await.unwrap_err();
     assert_eq!(error.reason(), Some(ErrorReason::InvalidTransactionState));
 
+    phase("an oversized record is refused before any record is written");
+    let oversized = Transaction::new("large")
+        .record(record("large", "small"))
+        .record(record("large", &"x".repeat(1_100_000)));
+    let error = client.commit(oversized).await.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::BatchTooLarge);
+
     phase("several batches for one partition keep their order");
     let large = ["a", "b", "c"].map(|letter| letter.repeat(400_000));
     let mut transaction = Transaction::new("large");
     transaction.records = large.iter().map(|value| record("large", value)).collect();
-    client.commit(transaction).await.unwrap();
+    let stored = client.commit(transaction).await.unwrap();
+    assert_eq!(stored.records[0].offset.get(), 0);
     assert!(values(client, &name("large"), FIRST).await == large);
 }
 

@@ -8,7 +8,7 @@ use flotilla_protocol::limits::PACKED_BATCH_BYTES_MAX;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{PartitionIndex, Timestamp, TopicName, partition_of_key};
 
-use crate::api::records::record_bytes;
+use crate::api::records::{check_record_bytes, record_bytes};
 use crate::core::node::Node;
 
 /// Maximum overhead of a record, and of each of its headers, in a batch, in bytes.
@@ -58,7 +58,14 @@ pub(super) async fn by_partition(
     }
     let mut all = Vec::new();
     for ((topic, partition), records) in placed {
-        Box::pin(node.locate(&topic, partition)).await?;
+        let located = Box::pin(node.locate(&topic, partition)).await?;
+        // Otherwise the records before an oversized one would be written, and then aborted.
+        for (_, record) in &records {
+            if let Err(mut error) = check_record_bytes(record_bytes(record), &located.config) {
+                error.message = format!("{topic}/{}: {}", partition.get(), error.message);
+                return Err(error);
+            }
+        }
         all.push(PartitionRecords {
             topic,
             partition,

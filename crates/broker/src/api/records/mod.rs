@@ -40,5 +40,5 @@ pub(crate) use fetch::{FetchResponses, FetchService};
 pub(crate) use fetch_route::FetchRoute;
 pub(crate) use list_offsets::{Wanted, list_offsets, offset_at_leader};
 pub(crate) use own_records::{ReadUntil, read_own, read_own_for};
-pub(crate) use payload::record_bytes;
+pub(crate) use payload::{check_record_bytes, record_bytes};
 pub(crate) use produce::{ProduceResponses, ProduceService};

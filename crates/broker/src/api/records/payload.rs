@@ -201,7 +201,7 @@ pub(super) async fn walk<T: Send + 'static>(
     Ok(walked.await.map_err(failed)??)
 }
 
-fn check_record_bytes(bytes: usize, config: &TopicConfig) -> Result<(), ApiError> {
+pub(crate) fn check_record_bytes(bytes: usize, config: &TopicConfig) -> Result<(), ApiError> {
     let bytes_max = config.max_record_bytes;
     if bytes <= bytes_max as usize {
         return Ok(());
