@@ -88,7 +88,7 @@ impl RecordBatch {
             {
                 match push(builder) {
                     Ok(()) => continue,
-                    Err(BatchError::TooLarge { .. }) => {}
+                    Err(BatchError::TooLarge { .. } | BatchError::RecordCount { .. }) => {}
                     Err(error) => return Err(error),
                 }
             }
