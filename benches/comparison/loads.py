@@ -133,7 +133,7 @@ def transactions(producers: int, session: Session, system: str) -> Readings:
         return parse_reading(printed.splitlines()[-1])
 
     # No other load warms up Kafka's coordinators.
-    measure(session.options.warm_up_seconds / 2)
+    measure(session.options.warm_up_seconds / 3 if system == "kafka" else session.options.seconds)
     while True:
         yield measure(session.options.seconds)
 

@@ -11,7 +11,7 @@ class Options:
     runs: int = 5
     seconds: float = 2.5
     steady_seconds: float = 5
-    warm_up_seconds: float = 25
+    warm_up_seconds: float = 90
     pauses: int = 7
     replay_megabytes: int = 500
     cold_megabytes: int = 6_000
