@@ -18,7 +18,9 @@ export async function startDevServer(nodeUrl, port) {
     if (!/^\/console(\/|$)/.test(path) || path === '/console/settings.json')
       return proxy(nodeUrl, request, response);
     const type = ASSET_TYPES.get(path);
-    const body = await readFile(new URL(type ? path.slice('/console/'.length) : 'index.html', DIST));
+    const file = await readFile(new URL(type ? path.slice('/console/'.length) : 'index.html', DIST), 'utf8');
+    const up = '../'.repeat(path.split('/').length - 2);
+    const body = type ? file : file.replaceAll('"/console/', `"${up}console/`);
     response
       .writeHead(200, { 'Content-Type': type ?? 'text/html', 'Content-Security-Policy': policy })
       .end(body);
@@ -27,7 +29,7 @@ export async function startDevServer(nodeUrl, port) {
   return server;
 }
 
-function proxy(nodeUrl, request, response) {
+export function proxy(nodeUrl, request, response) {
   const { url: path, method, headers } = request;
   const upstream = forward(nodeUrl, { path, method, headers }, (answer) => {
     response.writeHead(answer.statusCode, answer.headers).flushHeaders();

@@ -32,3 +32,11 @@ export const copyAgain = (name: string, tables: string[]) =>
   write('POST', `${urlOf(name)}/copy-again`, { tables });
 export const deleteConnector = (name: string, options: { force?: true }) =>
   write<Bodies['ConnectorResultBody']>('DELETE', withQuery(urlOf(name), options));
+
+const verificationOf = (name: string) => `${urlOf(name)}/verification`;
+
+export const verificationQuery = (name: string) =>
+  polled(get<Bodies['FoundVerificationBody']>(verificationOf(name)), POLL_MS.detail);
+export const startVerification = (name: string, body: Bodies['NewVerificationBody']) =>
+  write('POST', verificationOf(name), body);
+export const cancelVerification = (name: string) => write('DELETE', verificationOf(name));

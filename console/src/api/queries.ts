@@ -1,5 +1,6 @@
 import { QueryClient, queryOptions } from '@tanstack/preact-query';
 import { type Call, get } from './call';
+import { outage } from './majority';
 import { hasCode, isRetryable } from './problem';
 import { send } from './send';
 
@@ -12,7 +13,8 @@ export const queryClient = new QueryClient({
   defaultOptions: {
     queries: {
       staleTime: 2_000,
-      retry: (failures, error) => failures < 1 && isRetryable(error),
+      // During an outage, a second attempt would only delay the explanation.
+      retry: (failures, error) => failures < 1 && isRetryable(error) && !outage.get(),
       // A browser that is "offline" can still reach a node on its own machine or network.
       networkMode: 'always',
     },

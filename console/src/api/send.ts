@@ -1,3 +1,4 @@
+import { BASE } from '../routing/base';
 import { refusal, token } from '../session/token';
 import { Store } from '../store';
 import type { Call } from './call';
@@ -7,6 +8,9 @@ import { Problem } from './problem';
 
 /** Longer than the time limits of the node, so that the node's own error arrives first. */
 const TIME_LIMIT_MS = 45_000;
+
+/** What a proxy answers for a node that it cannot reach. */
+const GATEWAY_CODES = ['HTTP_502', 'HTTP_503', 'HTTP_504'];
 
 /** Whether the node has answered the latest request. */
 export const nodeAnswers = new Store(true);
@@ -32,17 +36,17 @@ export async function open(
 
   const sentAtMs = Date.now();
   const request = { method: call.method, body: call.body, headers, signal, cache: 'no-store' } as const;
-  const response = await fetch(call.url, request).catch((error: Error) => {
+  const response = await fetch(BASE + call.url, request).catch((error: Error) => {
     if (error.name === 'AbortError') throw error;
     nodeAnswers.set(false);
     throw Problem.noResponse();
   });
-  nodeAnswers.set(true);
+  const problem = response.ok ? null : await Problem.from(response);
+  nodeAnswers.set(!GATEWAY_CODES.includes(problem?.code ?? ''));
   observeClock(response, sentAtMs);
   observeMajority(response);
-  if (response.ok) return response;
+  if (!problem) return response;
 
-  const problem = await Problem.from(response);
   // A late refusal of the previous token must not end the session of a new one.
   if (problem.status === 401 && sentToken === token.get()) refusal.set(problem.message);
   throw problem;

@@ -1,4 +1,5 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useClusterName } from '../api/health';
 import { curl } from '../format/curl';
 import { visible } from '../format/text';
 import { useStore } from '../store';
@@ -63,11 +64,14 @@ interface ConfirmationProps {
 
 function Confirmation({ change, preview, isBusy, onConfirm, onBack }: ConfirmationProps) {
   const [typed, setTyped] = useState('');
+  const [typedCluster, setTypedCluster] = useState('');
+  const cluster = useClusterName();
   const effect = useRef<HTMLDivElement>(null);
   // The focus goes to the preview, not to the button: pressing Enter twice must not confirm unread.
   useLayoutEffect(() => effect.current?.focus(), [preview]);
 
   const name = change.typedName && visible(change.typedName);
+  const isConfirmed = (!name || typed === name) && (!change.isDestructive || typedCluster === cluster);
   return (
     <Form class="stack" onSubmit={onConfirm}>
       <div class="stack" ref={effect} tabIndex={-1}>
@@ -82,6 +86,18 @@ function Confirmation({ change, preview, isBusy, onConfirm, onBack }: Confirmati
         <summary>Show as curl</summary>
         <Command text={curl(preview.plan.call)} />
       </details>
+      {change.isDestructive && (
+        <label class="field">
+          <span>
+            Type the name of the cluster, <code>{cluster ?? 'which is still being read'}</code>
+          </span>
+          <input
+            value={typedCluster}
+            autocomplete="off"
+            onInput={(event) => setTypedCluster(event.currentTarget.value)}
+          />
+        </label>
+      )}
       {name && (
         <label class="field">
           <span>
@@ -96,7 +112,7 @@ function Confirmation({ change, preview, isBusy, onConfirm, onBack }: Confirmati
         </button>
         <button
           class={`button ${change.isDestructive ? 'danger' : 'primary'}`}
-          disabled={!!name && typed !== name}
+          disabled={!isConfirmed}
           aria-disabled={isBusy}
         >
           {change.verb}

@@ -4,8 +4,10 @@ import type { Call } from '../api/call';
 import { send } from '../api/send';
 import { bytes, duration } from '../format/numbers';
 import { visible } from '../format/text';
+import { unitsOf, withoutUnit } from '../format/units';
 import type { Column } from '../table/column';
 import { Table } from '../table/Table';
+import { Badge } from '../ui/Badge';
 import { Empty } from '../ui/Empty';
 import { Facts } from '../ui/Facts';
 import { Field } from '../ui/Field';
@@ -14,6 +16,9 @@ import type { Change } from './change';
 import { ChangeButton } from './ChangeButton';
 
 type Config = Record<string, string>;
+
+/** What settings mean, and their defaults if they have fixed ones. */
+export type SettingNotes = Record<string, { meaning: string; initial?: string }>;
 
 /** A topic, subscription or connector. */
 export interface Configurable {
@@ -29,18 +34,35 @@ export interface Configurable {
 export function Settings({
   owner,
   config,
+  notes = {},
   tools,
 }: {
   owner: Configurable;
   config: Config;
+  notes?: SettingNotes;
   tools?: ComponentChildren;
 }) {
   const columns: Column<[string, string]>[] = [
-    { title: 'Setting', value: ([key]) => key, cell: ([key]) => <code>{visible(key)}</code>, layout: 'wrap' },
+    {
+      title: 'Setting',
+      value: ([key]) => key,
+      cell: ([key]) => (
+        <>
+          <code>{visible(key)}</code>
+          {notes[key] && <div class="muted">{notes[key].meaning}</div>}
+        </>
+      ),
+      layout: 'wrap',
+    },
     {
       title: 'Value',
       value: ([, value]) => value,
-      cell: ([key, value]) => <Value name={key} value={value} />,
+      cell: ([key, value]) => (
+        <>
+          <Value name={key} value={value} />{' '}
+          {(notes[key]?.initial ?? value) !== value && <Badge tone="neutral">changed</Badge>}
+        </>
+      ),
       layout: 'wrap',
     },
     {
@@ -63,6 +85,7 @@ export function Settings({
 
 /** Changes the given setting, or asks for the name of one. */
 export function settingChange(owner: Configurable, shown?: { key: string; value: string }): Change {
+  const units = shown && unitsOf(shown.key);
   return {
     verb: shown ? 'Change' : 'Add setting',
     title: shown ? `Change ${shown.key} of ${owner.name}` : `Add a setting to ${owner.name}`,
@@ -74,13 +97,13 @@ export function settingChange(owner: Configurable, shown?: { key: string; value:
           label="Value"
           name="value"
           initial={shown?.value}
-          hint="An empty value restores the default."
+          hint={`${units ? `A number, with or without a unit: ${Object.keys(units).join(', ')}. ` : ''}An empty value restores the default.`}
         />
       </>
     ),
     async plan(form) {
       const key = shown?.key ?? form.text('key');
-      const value = form.text('value') || null;
+      const value = withoutUnit(key, form.text('value')) || null;
       const present = (await send(owner.describe)).config[key] ?? null;
       const warning = owner.warning?.(key);
       return {
@@ -112,7 +135,7 @@ function Value({ name, value }: { name: string; value: string | null }) {
   const format = /[._]ms$/.test(name) ? duration : /[._]bytes$/.test(name) ? bytes : null;
   return (
     <>
-      <code>{visible(value)}</code>{' '}
+      <code>{visible(value)}</code> {format && value === '-1' && <span class="muted">(no limit)</span>}
       {format && Number(value) >= 1_000 && <span class="muted">({format(Number(value))})</span>}
     </>
   );

@@ -12,7 +12,7 @@ export interface Change<Result = unknown> {
   /** Missing if the right depends on the form. The node then refuses the request. */
   right?: Right;
   fields?: ComponentChildren;
-  /** Marks a change that cannot be undone. */
+  /** Marks a change that cannot be undone. The user must type the name of the cluster. */
   isDestructive?: boolean;
   /** The user must type this name to confirm. */
   typedName?: string;

@@ -1,16 +1,20 @@
 import { keepPreviousData, useQuery } from '@tanstack/preact-query';
 import type { ComponentChildren } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import { clockOffsetMs } from '../api/clock';
 import { type History, historyQuery, type HistorySelection } from '../api/history';
 import { duration, largest } from '../format/numbers';
 import { oneLine } from '../format/text';
 import { Loaded } from '../ui/Loaded';
 import { Section } from '../ui/Section';
 import { Time } from '../ui/Time';
-import { highest, type Line, total } from './lines';
+import { highest, type Line, total, withGaps } from './lines';
 import { PeriodChoice, usePeriodMs } from './period';
 import { COLOURS, DASHES, Plot } from './Plot';
 import { type Unit, UNITS } from './units';
+
+/** The trend of a smaller lag is noise. */
+const FORECAST_LAG_MIN = 100;
 
 interface Props extends HistorySelection {
   title: string;
@@ -38,7 +42,7 @@ export function HistoryChart(props: Props) {
           history.times_ms.length < 2 ? (
             <p class="chart-empty">No history yet. The cluster records one value a minute.</p>
           ) : (
-            <PlotWithLegend {...props} history={history} />
+            <PlotWithLegend {...props} history={history} readAtMs={query.dataUpdatedAt} />
           )
         }
       </Loaded>
@@ -46,25 +50,33 @@ export function HistoryChart(props: Props) {
   );
 }
 
-function PlotWithLegend({ title, name, unit, select, history }: Props & { history: History }) {
+function PlotWithLegend({
+  title,
+  name,
+  unit,
+  select,
+  history,
+  readAtMs,
+}: Props & { history: History; readAtMs: number }) {
   const { format } = UNITS[unit];
   const [cursor, setCursor] = useState<number | null>(null);
-  const lines = useMemo(() => {
+  const { timesMs, lines } = useMemo(() => {
     const selected = select ? select(history) : highest(history.series);
     // The history leaves out a series that was always zero.
-    return selected.length > 0 ? selected : [total(history, [], name ?? 'All')];
-  }, [history]);
+    const shown = selected.length > 0 ? selected : [total(history, [], name ?? 'All')];
+    return withGaps(history.times_ms, shown, readAtMs + clockOffsetMs.get());
+  }, [history, readAtMs]);
 
-  const step = cursor ?? history.times_ms.length - 1;
+  const step = cursor ?? timesMs.length - 1;
   const peak = format(largest(lines.flatMap((line) => line.values)));
   return (
     <>
       <span class="chart-time">
-        <Time at={history.times_ms[step]} />
+        <Time at={timesMs[step]} />
       </span>
       <Plot
         label={`${title}, at most ${peak}`}
-        timesMs={history.times_ms}
+        timesMs={timesMs}
         lines={lines}
         unit={unit}
         onCursor={setCursor}
@@ -83,7 +95,9 @@ function PlotWithLegend({ title, name, unit, select, history }: Props & { histor
                 />
               </svg>
               {oneLine(line.name, 48)} <strong>{format(line.values[step] ?? null)}</strong>
-              {!!caughtUpInMs && <span>, caught up in {duration(caughtUpInMs)}</span>}
+              {!!caughtUpInMs && (line.values.at(-1) ?? 0) >= FORECAST_LAG_MIN && (
+                <span>, caught up in {duration(caughtUpInMs)}</span>
+              )}
             </li>
           );
         })}

@@ -28,3 +28,25 @@ export function total(history: History, lines: Line[], name: string): Line {
   });
   return { name, values };
 }
+
+/** Adds a step without values wherever steps are missing, also before `nowMs`, so that no line crosses an outage. */
+export function withGaps(times: number[], lines: Line[], nowMs: number) {
+  const distances = times
+    .slice(1)
+    .map((time, step) => time - times[step]!)
+    .sort((a, b) => a - b);
+  const stepMs = distances[Math.floor((distances.length - 1) / 2)] ?? Infinity;
+  const points = times.flatMap((time, step) => {
+    const isBeforeGap = (times[step + 1] ?? time) - time > 1.75 * stepMs;
+    return [{ time, step }, ...(isBeforeGap ? [{ time: time + stepMs, step: -1 }] : [])];
+  });
+  // The newest step is stored only after it has ended.
+  if (nowMs - (times.at(-1) ?? nowMs) > 3 * stepMs) points.push({ time: nowMs, step: -1 });
+  return {
+    timesMs: points.map(({ time }) => time),
+    lines: lines.map(({ name, values }) => ({
+      name,
+      values: points.map(({ step }) => values[step] ?? null),
+    })),
+  };
+}

@@ -30,3 +30,17 @@ export function indentJson(json: string): JsonToken[] {
     return { kind: 'layout', text: newLine() + text };
   });
 }
+
+/** The members of a JSON object, each as JSON text with its exact digits. Other text has none. */
+export function membersOf(json: string): Map<string, string> {
+  const members = new Map<string, string>();
+  if (!/^\s*\{/.test(json) || !isJson(json)) return members;
+  let [depth, name, start] = [0, '', 0];
+  for (const { 0: text, 1: string, 2: colon, index } of json.matchAll(TOKEN)) {
+    if (depth === 1 && colon) [name, start] = [JSON.parse(string!), index + text.length];
+    if (depth === 1 && (text === ',' || text === '}')) members.set(name, json.slice(start, index).trim());
+    if (text === '{' || text === '[') depth += 1;
+    if (text === '}' || text === ']') depth -= 1;
+  }
+  return members;
+}

@@ -4,6 +4,7 @@ import type { Change } from '../changes/change';
 import { ChangeButton } from '../changes/ChangeButton';
 import { count } from '../format/numbers';
 import { oneLine } from '../format/text';
+import { API_URL } from '../routing/base';
 import { links } from '../routing/links';
 import { type Column, linkColumn, secondary, timeColumn } from '../table/column';
 import { Table } from '../table/Table';
@@ -38,7 +39,7 @@ function labelColumn(
 
 export function ScheduledPage() {
   const query = useQuery(scheduledQuery);
-  const example = `curl ${location.origin}/scheduled/orders -H 'X-KB-ScheduledMinutes: 10' -d '{"order_id":101}'`;
+  const example = `curl ${API_URL}/scheduled/orders -H 'X-KB-ScheduledMinutes: 10' -d '{"order_id":101}'`;
   return (
     <Page
       title="Scheduled messages"

@@ -5,6 +5,7 @@ import { type Column, numberColumn, secondary } from '../table/column';
 import { Grid } from '../table/Grid';
 import { Badge } from '../ui/Badge';
 import { Time } from '../ui/Time';
+import { FieldChoice, useFieldColumns } from './fields';
 import { keyOf, type Payload, preview, valueOf } from './payload';
 
 export type RecordColumn = Column<TopicRecord>;
@@ -17,6 +18,7 @@ interface Props {
 }
 
 export function RecordGrid({ records, extraColumns = [] }: Props) {
+  const fieldColumns = useFieldColumns(records);
   const columns: RecordColumn[] = [
     {
       title: 'Position',
@@ -43,6 +45,7 @@ export function RecordGrid({ records, extraColumns = [] }: Props) {
         </span>
       ),
     }),
+    ...fieldColumns,
     {
       title: 'Value',
       cell: (record) => <Preview payload={valueOf(record)} absent="tombstone" />,
@@ -51,7 +54,12 @@ export function RecordGrid({ records, extraColumns = [] }: Props) {
   ];
   const hasSizes = records[0]?.size_bytes !== undefined;
   if (hasSizes) columns.push(secondary(numberColumn('Size', (record) => record.size_bytes, bytes)));
-  return <Grid label="Records" rows={records} columns={columns} rowKey={positionOf} />;
+  return (
+    <>
+      <FieldChoice records={records} />
+      <Grid label="Records" rows={records} columns={columns} rowKey={positionOf} />
+    </>
+  );
 }
 
 export function Preview({ payload, absent }: { payload: Payload | null; absent: string }) {

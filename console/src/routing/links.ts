@@ -1,23 +1,26 @@
 import { path, withQuery } from '../api/call';
+import { CONSOLE } from './base';
 
 const detail = (section: string) => (name: string | number, tab?: string) =>
-  path`/console/${section}/${name}` + (tab ? `/${tab}` : '');
+  CONSOLE + path`/${section}/${name}` + (tab ? `/${tab}` : '');
 
 /** The addresses of the pages. */
 export const links = {
-  overview: '/console',
-  nodes: '/console/nodes',
-  topics: '/console/topics',
-  groups: '/console/groups',
-  transactions: '/console/transactions',
-  subscriptions: '/console/subscriptions',
-  scheduled: '/console/scheduled',
-  connectors: '/console/connectors',
-  services: '/console/services',
-  trace: '/console/trace',
-  access: '/console/access',
-  audit: '/console/audit',
-  signedIn: '/console/signed-in',
+  overview: CONSOLE,
+  icon: `${CONSOLE}/icon.svg`,
+  clients: `${CONSOLE}/clients`,
+  nodes: `${CONSOLE}/nodes`,
+  topics: `${CONSOLE}/topics`,
+  groups: `${CONSOLE}/groups`,
+  transactions: `${CONSOLE}/transactions`,
+  subscriptions: `${CONSOLE}/subscriptions`,
+  scheduled: `${CONSOLE}/scheduled`,
+  connectors: `${CONSOLE}/connectors`,
+  services: `${CONSOLE}/services`,
+  trace: `${CONSOLE}/trace`,
+  access: `${CONSOLE}/access`,
+  audit: `${CONSOLE}/audit`,
+  signedIn: `${CONSOLE}/signed-in`,
 
   node: detail('nodes'),
   topic: detail('topics'),

@@ -1,5 +1,6 @@
 import type { QueryParameters } from '../api/call';
 import { Store, useStore } from '../store';
+import { CONSOLE } from './base';
 
 /** The address of the page. It holds all state that is worth sharing: the view, its filters and its order. */
 export const address = new Store(new URL(location.href));
@@ -34,9 +35,9 @@ export function useParameter(name: string): string {
 export function followLinks(): void {
   addEventListener('popstate', readAddress);
   addEventListener('click', (event) => {
-    const href = (event.target as Element).closest('a[href^="/console"]')?.getAttribute('href');
+    const href = (event.target as Element).closest('a')?.getAttribute('href');
     const opensElsewhere = event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
-    if (!href || opensElsewhere) return;
+    if (!href?.startsWith(CONSOLE) || opensElsewhere) return;
     event.preventDefault();
     navigate(href);
   });

@@ -1,5 +1,6 @@
 import { useQuery } from '@tanstack/preact-query';
 import { useEffect, useState } from 'preact/hooks';
+import { useClusterName } from '../api/health';
 import { queryClient } from '../api/queries';
 import { settingsQuery } from '../api/settings';
 import { sentence } from '../format/text';
@@ -21,8 +22,12 @@ export function SignInPage() {
   const [error, setError] = useState<Error | null>(null);
   const [isReturning, setReturning] = useState(address.get().pathname === links.signedIn);
 
+  const cluster = useClusterName();
   useEffect(() => {
-    document.title = 'Sign in · Flotilla';
+    document.title = ['Sign in', cluster, 'Flotilla'].filter(Boolean).join(' · ');
+  }, [cluster]);
+
+  useEffect(() => {
     if (isReturning)
       returnFromIssuer()
         .catch(setError)
@@ -33,8 +38,13 @@ export function SignInPage() {
     <main class="sign-in">
       <div class="card stack">
         <h1 class="brand">
-          <img src="/console/icon.svg" alt="" /> Sign in to Flotilla
+          <img src={links.icon} alt="" /> Sign in to Flotilla
         </h1>
+        {cluster && (
+          <p>
+            Cluster <strong>{cluster}</strong>
+          </p>
+        )}
         {error ? (
           <Failure error={error} />
         ) : (

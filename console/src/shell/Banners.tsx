@@ -1,12 +1,13 @@
 import { useQuery } from '@tanstack/preact-query';
 import { useEffect } from 'preact/hooks';
+import { callerQuery } from '../api/access';
 import { clockOffsetMs } from '../api/clock';
 import { clusterQuery } from '../api/cluster';
 import { copyRead, outage } from '../api/majority';
 import { queryClient } from '../api/queries';
 import { nodeAnswers, send } from '../api/send';
 import { readSettings } from '../api/settings';
-import { duration } from '../format/numbers';
+import { count, duration } from '../format/numbers';
 import { sentence } from '../format/text';
 import { address } from '../routing/location';
 import { useStore } from '../store';
@@ -36,11 +37,34 @@ function MissingMajority() {
   const copy = useStore(copyRead);
   const { pathname } = useStore(address);
   if (reason) return <Outage reason={reason} />;
-  if (copy?.page !== pathname) return null;
   return (
-    <Notice tone="warning">
-      <strong>This page may be behind.</strong> A part of it is read from a remaining replica.{' '}
-      {sentence(copy.reason)}
+    <>
+      <PartialOutage />
+      {copy?.page === pathname && (
+        <Notice tone="warning">
+          <strong>This page may be behind.</strong> A part of it is read from a remaining replica.{' '}
+          {sentence(copy.reason)}
+        </Notice>
+      )}
+    </>
+  );
+}
+
+/** Nodes or partitions are down, but this node has a majority. */
+function PartialOutage() {
+  const isAllowed = useQuery(callerQuery).data?.allowed === true;
+  const cluster = useQuery({ ...clusterQuery, enabled: isAllowed }).data;
+  if (!cluster) return null;
+  const down = cluster.nodes.filter((node) => !node.up).map((node) => node.id);
+  const { leaderless, total } = cluster.partitions;
+  // With all nodes up, a partition without a leader is in an election, or has a finding of its own.
+  if (down.length === 0) return null;
+  return (
+    <Notice tone={leaderless > 0 ? 'critical' : 'warning'}>
+      <strong>{down.length === 1 ? `Node ${down[0]} is down.` : `Nodes ${down.join(', ')} are down.`}</strong>{' '}
+      {leaderless > 0
+        ? `${count(leaderless)} of ${count(total)} partitions have no leader and take no writes. The others work.`
+        : 'Reads and writes work, but another failure can stop them.'}
     </Notice>
   );
 }
@@ -50,7 +74,8 @@ function Outage({ reason }: { reason: string }) {
   return (
     <Notice tone="critical">
       <strong>Outage: this node has lost the majority of the cluster.</strong> {sentence(reason)} Changes and
-      writes that need these nodes fail. This page shows the copy of this node, which may be behind.
+      writes that need these nodes fail. So do commits and joining a group. You can still read topics,
+      records, offsets and settings from the copy of this node, which may be behind.
     </Notice>
   );
 }

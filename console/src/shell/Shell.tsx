@@ -1,5 +1,6 @@
 import { Menu, Search } from 'lucide-preact';
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useClusterName } from '../api/health';
 import { ChangeDialog } from '../changes/ChangeDialog';
 import { links } from '../routing/links';
 import { address } from '../routing/location';
@@ -22,6 +23,7 @@ export function Shell() {
   const pageKey = `${route?.section}/${route?.name}`;
   const [overlay, setOverlay] = useState<Overlay>(null);
   const main = useRef<HTMLElement>(null);
+  const cluster = useClusterName();
   useShortcuts(setOverlay);
 
   // A new page behaves like a new document: it begins at the top, and the keyboard continues there.
@@ -42,7 +44,10 @@ export function Shell() {
         </button>
         <div class="sidebar-head">
           <a class="brand" href={links.overview}>
-            <img src="/console/icon.svg" alt="" /> Flotilla
+            <img src={links.icon} alt="" />
+            <span class="cluster-name">
+              <small>Flotilla</small> {cluster}
+            </span>
           </a>
           <button type="button" class="button find" onClick={() => setOverlay('palette')}>
             <Search /> Go to… <kbd>Ctrl K</kbd>

@@ -4,6 +4,7 @@ import { clusterQuery } from '../api/cluster';
 import { settingsQuery } from '../api/settings';
 import { oneLine } from '../format/text';
 import { isProblem } from '../pages/overview/Findings';
+import { useMuting } from '../pages/overview/muting';
 import { links } from '../routing/links';
 import { signOut } from '../session/signIn';
 import { token } from '../session/token';
@@ -71,7 +72,9 @@ export function Sidebar({ current, isOpen, onNavigate, onHelp }: Props) {
 
 function ProblemCount() {
   const isAllowed = useQuery(callerQuery).data?.allowed === true;
-  const problems = useQuery({ ...clusterQuery, enabled: isAllowed }).data?.findings.filter(isProblem) ?? [];
+  const { isMuted } = useMuting();
+  const findings = useQuery({ ...clusterQuery, enabled: isAllowed }).data?.findings ?? [];
+  const problems = findings.filter((finding) => isProblem(finding) && !isMuted(finding));
   if (problems.length === 0) return null;
   return (
     <Badge tone={problems[0]?.severity === 'critical' ? 'critical' : 'warning'}>

@@ -6,6 +6,7 @@ import {
   KeyRound,
   Layers,
   type LucideIcon,
+  MonitorSmartphone as Devices,
   Network,
   Route as RouteIcon,
   ScrollText,
@@ -16,6 +17,7 @@ import {
 import type { ComponentType } from 'preact';
 import { AccessPage } from '../pages/access/AccessPage';
 import { AuditPage } from '../pages/AuditPage';
+import { ClientsPage } from '../pages/ClientsPage';
 import { ConnectorPage } from '../pages/connectors/ConnectorPage';
 import { ConnectorsPage } from '../pages/connectors/ConnectorsPage';
 import { GroupPage } from '../pages/groups/GroupPage';
@@ -34,7 +36,7 @@ import { TracePage } from '../pages/TracePage';
 import { TransactionPage } from '../pages/transactions/TransactionPage';
 import { TransactionsPage } from '../pages/transactions/TransactionsPage';
 import { links } from '../routing/links';
-import type { Route } from '../routing/route';
+import { parseRoute, type Route } from '../routing/route';
 
 /** An entry of the navigation, with its pages. */
 export interface Section {
@@ -54,6 +56,7 @@ export const SECTIONS: Section[] = [
   { href: links.nodes,         title: 'Nodes',           key: 'n', icon: Server,        page: NodesPage,         itemPage: NodePage },
   { href: links.topics,        title: 'Topics',          key: 't', icon: Layers,        page: TopicsPage,        itemPage: TopicPage },
   { href: links.groups,        title: 'Consumer groups', key: 'g', icon: Users,         page: GroupsPage,        itemPage: GroupPage },
+  { href: links.clients,       title: 'Clients',         key: 'i', icon: Devices,       page: ClientsPage },
   { href: links.transactions,  title: 'Transactions',    key: 'x', icon: Commit,        page: TransactionsPage,  itemPage: TransactionPage },
   { href: links.subscriptions, title: 'Subscriptions',   key: 's', icon: Webhook,       page: SubscriptionsPage, itemPage: SubscriptionPage },
   { href: links.scheduled,     title: 'Scheduled',       key: 'd', icon: CalendarClock, page: ScheduledPage },
@@ -65,5 +68,5 @@ export const SECTIONS: Section[] = [
 ];
 
 export function sectionOf(route: Route | null): Section | undefined {
-  return SECTIONS.find(({ href }) => (href.split('/')[2] ?? '') === route?.section);
+  return SECTIONS.find(({ href }) => parseRoute(href)?.section === route?.section);
 }

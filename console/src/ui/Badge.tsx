@@ -2,9 +2,11 @@ import type { ComponentChildren } from 'preact';
 import type { Tone } from './Notice';
 
 const STATES: Record<Exclude<Tone, 'neutral'>, string[]> = {
-  good: ['up', 'ok', 'healthy', 'delivering', 'delivered', 'streaming', 'consuming'],
+  good: ['up', 'ok', 'healthy', 'delivering', 'delivered', 'streaming', 'consuming', 'equal', 'repaired'],
   warning: [
     'paused',
+    'behind',
+    'incomplete',
     'degraded',
     'draining',
     'unassigned',
@@ -12,7 +14,17 @@ const STATES: Record<Exclude<Tone, 'neutral'>, string[]> = {
     'under-replicated',
     'no-members',
   ],
-  critical: ['down', 'unhealthy', 'failing', 'breaker-open', 'stopped', 'dead-lettered', 'leaderless'],
+  critical: [
+    'down',
+    'unhealthy',
+    'failing',
+    'breaker-open',
+    'stopped',
+    'dead-lettered',
+    'leaderless',
+    'different',
+    'failed',
+  ],
 };
 
 export function Badge({ tone, children }: { tone: Tone; children: ComponentChildren }) {

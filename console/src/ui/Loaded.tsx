@@ -1,6 +1,7 @@
 import type { UseQueryResult } from '@tanstack/preact-query';
 import type { ComponentChildren } from 'preact';
 import { clockOffsetMs } from '../api/clock';
+import { outage } from '../api/majority';
 import { isRetryable } from '../api/problem';
 import { nodeAnswers } from '../api/send';
 import { sentence } from '../format/text';
@@ -35,9 +36,10 @@ export function Loaded<Data>({ query, children }: Props<Data>) {
 }
 
 export function Loading() {
+  const hasMajority = useStore(outage) === null;
   return (
     <div class="loading" role="status">
-      Loading…
+      {hasMajority ? 'Loading…' : 'Waiting for an answer. This may need the nodes that are missing.'}
     </div>
   );
 }

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
+import { useClusterName } from '../api/health';
 import { oneLine, visible } from '../format/text';
 
 interface Props {
@@ -12,9 +13,10 @@ interface Props {
 }
 
 export function Page({ title, parent, status, actions, children }: Props) {
+  const cluster = useClusterName();
   useEffect(() => {
-    document.title = [oneLine(title), parent?.title, 'Flotilla'].filter(Boolean).join(' · ');
-  }, [title, parent?.title]);
+    document.title = [oneLine(title), parent?.title, cluster, 'Flotilla'].filter(Boolean).join(' · ');
+  }, [title, parent?.title, cluster]);
 
   return (
     <>

@@ -103,6 +103,8 @@ export async function preview(page, verb, values) {
 /** Confirms a preview, and waits until the change is made. */
 export async function confirm(dialog, typedName) {
   assert.deepEqual(await dialog.getByRole('alert').allInnerTexts(), []);
+  const cluster = dialog.getByLabel('name of the cluster');
+  if (await cluster.count()) await cluster.fill('dev');
   if (typedName) await dialog.getByLabel('to confirm').fill(typedName);
   await dialog.locator('form:not([hidden]) button').last().click();
   await dialog.waitFor({ state: 'detached' });

@@ -13,6 +13,7 @@ export const SHOP_PAGES = [
   ['/topics/orders/settings', 'retention_ms'],
   ['/groups', 'billing'],
   ['/groups/billing', 'Committed offset'],
+  ['/clients', 'members of all consumer groups'],
   ['/subscriptions', 'invoicing'],
   ['/subscriptions/invoicing', 'Latest attempts'],
   ['/subscriptions/invoicing/dead-letters', 'order_id'],

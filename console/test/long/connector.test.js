@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { assertAccessible, button, confirm, link, preview, shows } from '../harness/browser.js';
+import { assertAccessible, button, confirm, link, preview, rowsOf, shows } from '../harness/browser.js';
 import { startDatabase } from '../harness/database.js';
 import { useCluster } from '../harness/suite.js';
 import { until } from '../harness/until.js';
@@ -41,6 +41,12 @@ describe('a connector', () => {
     await assertAccessible(page);
     await page.emulateMedia({ colorScheme: 'dark' });
     await assertAccessible(page);
+
+    await link(page, 'Verification').click();
+    await confirm(await preview(page, 'Verify', {}));
+    await rowsOf(page, 'Tables').filter({ hasText: 'equal' }).filter({ hasText: '1,234' }).waitFor();
+    await assertAccessible(page);
+    await link(page, 'Progress').click();
 
     await confirm(await preview(page, 'Copy again', {}));
     await until('the table is copied again', async () => (await storedRows()) === 2_468);

@@ -124,16 +124,17 @@ async fn console_routes_apply_access_rules() {
         (&json!("key:viewer"), &json!(false))
     );
 
-    phase("every page has the same file, which browsers can keep");
+    phase("a page names its files by relative addresses, and browsers can keep it");
     let page = get(&address, "/console/topics/a.b").await.unwrap();
-    assert!(page.text().contains("/console/console.js"));
+    assert!(page.text().contains("\"../../console/console.js"));
     assert!(
         !page
             .header("content-security-policy")
             .unwrap()
             .contains("unsafe")
     );
-    let again = HttpRequest::get("/console").header("if-none-match", page.header("etag").unwrap());
+    let again =
+        HttpRequest::get("/console/groups/c").header("if-none-match", page.header("etag").unwrap());
     assert_eq!(ask(&address, &again).await.unwrap().status, 304);
     let settings = get(&address, "/console/settings.json")
         .await

@@ -11,6 +11,7 @@ import { Tabs } from '../../ui/Tabs';
 import { connectorDeletion, connectorSettings, control, newCopy } from './changes';
 import { Diagnosis } from './Diagnosis';
 import { Progress } from './Progress';
+import { Verification } from './Verification';
 
 export function ConnectorPage({ name, tab }: Route) {
   const query = useQuery(connectorQuery(name));
@@ -39,6 +40,7 @@ export function ConnectorPage({ name, tab }: Route) {
             tabs={[
               { id: '', title: 'Progress', content: <Progress connector={connector} /> },
               { id: 'diagnosis', title: 'Diagnosis', content: <Diagnosis name={name} /> },
+              { id: 'verification', title: 'Verification', content: <Verification name={name} /> },
               {
                 id: 'settings',
                 title: 'Settings',

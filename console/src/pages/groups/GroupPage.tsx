@@ -17,10 +17,12 @@ import { Section } from '../../ui/Section';
 import { Stat, Stats } from '../../ui/Stats';
 import { FindingsAbout } from '../overview/Findings';
 import { groupDeletion, offsetReset } from './changes';
-import { groupState } from './GroupsPage';
+import { groupState } from './state';
 
 type PartitionLag = Group['partitions'][number];
 type Member = Group['members'][number];
+
+const lagOf = ({ lag, lag_seconds: age }: PartitionLag) => ({ records: lag, lag_ms: age && age * 1_000 });
 
 const PARTITION_COLUMNS: Column<PartitionLag>[] = [
   linkColumn('Topic', (lag) => lag.topic, links.topic),
@@ -52,7 +54,7 @@ export function GroupPage({ name }: Route) {
     <Page
       title={line ? groupName(line) : name}
       parent={{ title: 'Consumer groups', href: links.groups }}
-      status={group && <StateBadge state={groupState(group.members.length)} />}
+      status={group && <StateBadge state={groupState(group.members.length, group.partitions.map(lagOf))} />}
       actions={actions}
     >
       <Loaded query={query}>{(group) => <GroupDetails group={group} />}</Loaded>

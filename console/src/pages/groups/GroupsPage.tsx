@@ -10,10 +10,9 @@ import { Table } from '../../table/Table';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
+import { groupState } from './state';
 
 type Row = Bodies['GroupLine'] & { lags?: GroupLag[] };
-
-export const groupState = (members: number) => (members > 0 ? 'consuming' : 'no-members');
 
 const COLUMNS: Column<Row>[] = [
   {
@@ -22,7 +21,7 @@ const COLUMNS: Column<Row>[] = [
     cell: (row) => <a href={links.group(row.group)}>{oneLine(groupName(row), 255)}</a>,
     layout: 'wrap',
   },
-  stateColumn((row) => groupState(row.members)),
+  stateColumn((row) => groupState(row.members, row.lags)),
   secondary({
     title: 'Topics',
     value: (row) => row.lags?.map((lag) => lag.topic).join(', '),

@@ -12,17 +12,17 @@ import { Page } from '../../ui/Page';
 import { Section } from '../../ui/Section';
 import { Stat, Stats } from '../../ui/Stats';
 import { FindingsAbout } from '../overview/Findings';
-import { nodeState } from './nodeColumns';
+import { nodeRows } from './nodeColumns';
 import { Partitions } from './Partitions';
 
 export function NodePage({ name }: Route) {
   const query = useQuery(clusterQuery);
-  const node = query.data?.nodes.find(({ id }) => String(id) === name);
+  const node = nodeRows(query.data?.nodes ?? []).find(({ id }) => String(id) === name);
   return (
     <Page
       title={`Node ${name}`}
       parent={{ title: 'Nodes', href: links.nodes }}
-      status={node && <StateBadge state={nodeState(node)} />}
+      status={node && <StateBadge state={node.state} />}
     >
       <Loaded query={query}>
         {() =>
@@ -53,6 +53,7 @@ function NodeDetails({ node }: { node: ClusterNode }) {
       ))}
       <Stats>
         <Stat label="Version" value={node.version ?? UNKNOWN} note={node.address} />
+        {node.zone && <Stat label="Zone" value={node.zone} />}
         <Stat label="Uptime" value={duration(node.uptime_ms)} />
         <Stat
           label="Free disk space"
@@ -60,7 +61,7 @@ function NodeDetails({ node }: { node: ClusterNode }) {
           note={`of ${bytes(node.disk_bytes)}`}
         />
         <Stat label="Leaders" value={count(node.leaders)} />
-        <Stat label="Replicas" value={count(node.replicas)} />
+        <Stat label="Replicas" value={count(node.replicas)} note="with those of coordinators" />
       </Stats>
     </>
   );

@@ -8,7 +8,7 @@ import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
 import { Section } from '../../ui/Section';
 import { Stat, Stats } from '../../ui/Stats';
-import { NODE_COLUMNS } from './nodeColumns';
+import { NODE_COLUMNS, nodeRows } from './nodeColumns';
 import { Partitions } from './Partitions';
 
 export function NodesPage() {
@@ -39,11 +39,14 @@ export function NodesPage() {
             <Table
               id="nodes"
               label="Nodes"
-              rows={nodes}
+              rows={nodeRows(nodes)}
               columns={NODE_COLUMNS}
               rowKey={(node) => node.id}
               empty={null}
             />
+            <p class="muted">
+              Replicas include those of the coordinators of groups, which are not partitions.
+            </p>
           </>
         )}
       </Loaded>

@@ -1,20 +1,22 @@
 import { useState } from 'preact/hooks';
 import { type Finding, useVisibleCluster } from '../../api/cluster';
-import { count } from '../../format/numbers';
+import { count, counted } from '../../format/numbers';
 import { oneLine, sentence } from '../../format/text';
 import { links } from '../../routing/links';
 import { Command } from '../../ui/Command';
 import { Notice, type Tone, TONE_ICONS } from '../../ui/Notice';
+import { findingTitle } from './findingTitles';
+import { useMuting } from './muting';
 
-const SHOWN_AT_FIRST = 6;
+const SHOWN_AT_FIRST = 3;
 const PARTITION_CODES = ['leaderless', 'under-replicated'];
 
 export const isProblem = (finding: Finding) => finding.severity !== 'note';
 
 /** What is wrong with the cluster, worst first, or else that nothing is. */
 export function Findings({ findings }: { findings: Finding[] }) {
-  const [showsAll, setShowsAll] = useState(false);
-  const hidden = showsAll ? 0 : findings.length - SHOWN_AT_FIRST;
+  const { isMuted } = useMuting();
+  const muted = findings.filter(isMuted);
   return (
     <section class="stack" aria-label="Problems">
       {!findings.some(isProblem) && (
@@ -23,65 +25,94 @@ export function Findings({ findings }: { findings: Finding[] }) {
           problem.
         </Notice>
       )}
-      {findings.length > 0 && (
-        <ul class="findings">
-          {(showsAll ? findings : findings.slice(0, SHOWN_AT_FIRST)).map((finding) => (
-            <FindingItem key={findingKey(finding)} finding={finding} link={linkOf(finding)} />
-          ))}
-        </ul>
-      )}
-      {hidden > 0 && (
-        <p>
-          <button type="button" class="button" onClick={() => setShowsAll(true)}>
-            Show {count(hidden)} more
-          </button>
-        </p>
+      <FindingList findings={findings.filter((finding) => !isMuted(finding))} hasLinks />
+      {muted.length > 0 && (
+        <details>
+          <summary>{counted(muted.length, 'muted finding')}</summary>
+          <FindingList findings={muted} hasLinks />
+        </details>
       )}
     </section>
   );
 }
 
-/** The findings about one thing, for its own page. */
+/** The findings about one thing, for its own page. It also shows those that are muted. */
 export function FindingsAbout({ kind, name }: { kind: string; name: string }) {
   const findings = useVisibleCluster().data?.findings.filter(
     ({ subject }) => subject?.kind === kind && subject.name === name,
   );
-  if (!findings?.length) return null;
+  return <FindingList findings={findings ?? []} />;
+}
+
+interface ListProps {
+  findings: Finding[];
+  hasLinks?: boolean;
+}
+
+function FindingList({ findings, hasLinks }: ListProps) {
+  if (findings.length === 0) return null;
+  const groups = Map.groupBy(findings, ({ code, severity }) => `${code} ${severity}`);
   return (
     <ul class="findings">
-      {findings.map((finding) => (
-        <FindingItem key={findingKey(finding)} finding={finding} />
+      {[...groups].map(([key, group]) => (
+        <FindingGroup key={key} findings={group} hasLinks={hasLinks} />
       ))}
     </ul>
   );
 }
 
-function FindingItem({ finding, link }: { finding: Finding; link?: { title: string; href: string } }) {
-  const tone: Tone =
-    finding.severity === 'critical' ? 'critical' : isProblem(finding) ? 'warning' : 'neutral';
+/** Findings with the same code and severity. */
+function FindingGroup({ findings, hasLinks }: ListProps) {
+  const [showsAll, setShowsAll] = useState(false);
+  const { isMuted, setMuted } = useMuting();
+  const first = findings[0]!;
+  const tone: Tone = first.severity === 'critical' ? 'critical' : isProblem(first) ? 'warning' : 'neutral';
   const Icon = TONE_ICONS[tone];
-  const commands = finding.remedies.filter((remedy) => remedy.command);
+  const shown = showsAll ? findings : findings.slice(0, SHOWN_AT_FIRST);
   return (
     <li class={tone}>
-      <Icon role="img" aria-label={finding.severity} />
+      <Icon role="img" aria-label={first.severity} />
       <div>
-        <strong>{sentence(finding.problem)}</strong>
-        <p class="muted">{finding.remedies.map((remedy) => sentence(remedy.advice)).join(' ')}</p>
-        {commands.length > 0 && (
-          <details>
-            <summary>Commands</summary>
-            {commands.map((remedy) => (
-              <Command text={remedy.command} />
-            ))}
-          </details>
+        <div class="row spread">
+          <strong>
+            {findingTitle(first.code)}
+            {findings.length > 1 && ` (${count(findings.length)})`}
+          </strong>
+          <button type="button" class="button small" onClick={() => setMuted(findings, !isMuted(first))}>
+            {isMuted(first) ? 'Unmute' : 'Mute for a day'}
+          </button>
+        </div>
+        {shown.map((finding) => (
+          <FindingItem
+            key={findingKey(finding)}
+            finding={finding}
+            link={hasLinks ? linkOf(finding) : undefined}
+          />
+        ))}
+        {shown.length < findings.length && (
+          <button type="button" class="button small" onClick={() => setShowsAll(true)}>
+            Show {count(findings.length - shown.length)} more
+          </button>
         )}
       </div>
-      {link && (
-        <a class="button" href={link.href}>
-          {link.title}
-        </a>
-      )}
     </li>
+  );
+}
+
+function FindingItem({ finding, link }: { finding: Finding; link?: { title: string; href: string } }) {
+  return (
+    <div class="finding">
+      <details>
+        <summary>{sentence(finding.problem)}</summary>
+        {finding.remedies.map((remedy) => (
+          <>
+            <p class="muted">{sentence(remedy.advice)}</p>
+            {remedy.command && <Command text={remedy.command} />}
+          </>
+        ))}
+      </details>
+      {link && <a href={link.href}>{link.title}</a>}
+    </div>
   );
 }
 

@@ -14,7 +14,7 @@ import { Section } from '../../ui/Section';
 import { Stat, Stats } from '../../ui/Stats';
 import { Time } from '../../ui/Time';
 import { LAG_COLUMNS, lagKey } from '../groups/lagColumns';
-import { NODE_SUMMARY_COLUMNS } from '../nodes/nodeColumns';
+import { NODE_SUMMARY_COLUMNS, nodeRows } from '../nodes/nodeColumns';
 import { Findings } from './Findings';
 
 const LAGS_SHOWN = 5;
@@ -71,7 +71,12 @@ function Overview({ cluster }: { cluster: Cluster }) {
         </Section>
       )}
       <Section title="Nodes" actions={<a href={links.nodes}>Nodes and partitions</a>}>
-        <Grid label="Nodes" rows={cluster.nodes} columns={NODE_SUMMARY_COLUMNS} rowKey={(node) => node.id} />
+        <Grid
+          label="Nodes"
+          rows={nodeRows(cluster.nodes)}
+          columns={NODE_SUMMARY_COLUMNS}
+          rowKey={(node) => node.id}
+        />
       </Section>
     </>
   );

@@ -1,5 +1,6 @@
 import { useQuery } from '@tanstack/preact-query';
 import { type Service, servicesQuery } from '../../api/services';
+import { API_URL } from '../../routing/base';
 import { links } from '../../routing/links';
 import { type Column, linkColumn, secondary, stateColumn, timeColumn } from '../../table/column';
 import { Table } from '../../table/Table';
@@ -27,7 +28,7 @@ const COLUMNS: Column<Service>[] = [
 ];
 
 export function ServicesPage() {
-  const example = `curl -X PUT ${location.origin}/broker/services/auth/instances/auth-1 -d '{"version":"1.0.0"}'`;
+  const example = `curl -X PUT ${API_URL}/broker/services/auth/instances/auth-1 -d '{"version":"1.0.0"}'`;
   return (
     <Page title="Services">
       <Loaded query={useQuery(servicesQuery)}>

@@ -12,6 +12,7 @@ import { endpointTest, pause, resumption, subscriptionDeletion, subscriptionSett
 import { DeadLetters } from './DeadLetters';
 import { Delivery } from './Delivery';
 import { rewind } from './rewind';
+import { SUBSCRIPTION_SETTINGS } from './settingNotes';
 
 export function SubscriptionPage({ name, tab }: Route) {
   const query = useQuery(subscriptionQuery(name));
@@ -46,7 +47,13 @@ export function SubscriptionPage({ name, tab }: Route) {
               {
                 id: 'settings',
                 title: 'Settings',
-                content: <Settings owner={subscriptionSettings(name)} config={subscription.config} />,
+                content: (
+                  <Settings
+                    owner={subscriptionSettings(name)}
+                    config={subscription.config}
+                    notes={SUBSCRIPTION_SETTINGS}
+                  />
+                ),
               },
             ]}
           />

@@ -6,6 +6,7 @@ import { ChangeButton } from '../../changes/ChangeButton';
 import { Settings } from '../../changes/Settings';
 import { bytes, counted } from '../../format/numbers';
 import { RecordBrowser } from '../../records/RecordBrowser';
+import { API_URL } from '../../routing/base';
 import { links } from '../../routing/links';
 import type { Route } from '../../routing/route';
 import { Empty } from '../../ui/Empty';
@@ -16,6 +17,7 @@ import { Partitions } from '../nodes/Partitions';
 import { partitionIncrease, topicDeletion, topicSettings } from './changes';
 import { publication, republication } from './publication';
 import { Schemas } from './Schemas';
+import { TOPIC_SETTINGS } from './settingNotes';
 import { Traffic } from './Traffic';
 
 export function TopicPage({ name, tab }: Route) {
@@ -50,6 +52,7 @@ export function TopicPage({ name, tab }: Route) {
                   <Settings
                     owner={topicSettings(name)}
                     config={topic.config}
+                    notes={TOPIC_SETTINGS}
                     tools={<ChangeButton change={partitionIncrease(name)} />}
                   />
                 ),
@@ -71,7 +74,7 @@ function Summary({ topic }: { topic: Topic }) {
 
 function Records({ topic }: { topic: string }) {
   const empty = (
-    <Empty title="No records" command={`curl ${location.origin}/publish/${topic} -d '{"order_id":101}'`}>
+    <Empty title="No records" command={`curl ${API_URL}/publish/${topic} -d '{"order_id":101}'`}>
       Select “Publish record”, or send one from a shell:
     </Empty>
   );

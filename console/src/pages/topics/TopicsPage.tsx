@@ -3,16 +3,17 @@ import type { Bodies } from '../../api/call';
 import { type Cluster, useVisibleCluster } from '../../api/cluster';
 import { isInternal, topicsQuery } from '../../api/topics';
 import { ChangeButton } from '../../changes/ChangeButton';
-import { bytes, count, duration } from '../../format/numbers';
+import { bytes, count, duration, perSecond } from '../../format/numbers';
 import { links } from '../../routing/links';
 import { redirect, useParameter, withParameters } from '../../routing/location';
-import { type Column, linkColumn, numberColumn, secondary } from '../../table/column';
+import { type Column, linkColumn, numberColumn, secondary, stateColumn } from '../../table/column';
 import { Table } from '../../table/Table';
 import { Choice } from '../../ui/Choice';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
 import { topicCreation } from './changes';
+import { Policy, useHealth, useRate } from './vitals';
 
 type Row = Bodies['TopicLine'];
 
@@ -20,6 +21,8 @@ export function TopicsPage() {
   const query = useQuery(topicsQuery);
   // The list works without the right to describe the cluster. It then has no sizes.
   const cluster = useVisibleCluster().data;
+  const health = useHealth(cluster);
+  const rate = useRate();
   const show = useParameter('show') === 'internal' ? 'internal' : '';
   const views = (
     <Choice
@@ -39,7 +42,7 @@ export function TopicsPage() {
           <Table
             label="Topics"
             rows={topics.filter((topic) => isInternal(topic.name) === (show === 'internal'))}
-            columns={columns(cluster)}
+            columns={columns(cluster, health, rate)}
             rowKey={(topic) => topic.name}
             defaultSort="topic"
             tools={views}
@@ -55,13 +58,20 @@ export function TopicsPage() {
   );
 }
 
-function columns(cluster: Cluster | undefined): Column<Row>[] {
+function columns(
+  cluster: Cluster | undefined,
+  health: (topic: string) => string,
+  rate: (topic: string) => number | null,
+): Column<Row>[] {
   const sizes = new Map(cluster?.topics.map((topic) => [topic.name, topic]));
   return [
     linkColumn('Topic', (topic) => topic.name, links.topic),
+    stateColumn((topic) => health(topic.name)),
+    secondary(numberColumn('Rate', (topic) => rate(topic.name), perSecond)),
     numberColumn('Records', (topic) => sizes.get(topic.name)?.records, count),
     numberColumn('Size', (topic) => sizes.get(topic.name)?.stored_bytes, bytes),
     secondary(numberColumn('Oldest record', (topic) => sizes.get(topic.name)?.age_ms || null, duration)),
+    secondary({ title: 'Policy', cell: (topic) => <Policy topic={topic.name} /> }),
     secondary(numberColumn('Partitions', (topic) => topic.partitions, count)),
     secondary(numberColumn('Replicas', (topic) => topic.replication_factor, count)),
   ];

@@ -45,6 +45,9 @@ const BUILT: [(&str, &str, &[u8]); 4] = [
     ),
 ];
 
+/// No page has a path with more parts. It bounds the size of the response to any other path.
+const PAGE_DEPTH_MAX: usize = 16;
+
 /// The settings that the console needs before its user has signed in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsoleConfig {
@@ -122,8 +125,14 @@ fn policy(oidc: Option<&ConsoleOidc>) -> String {
 }
 
 async fn serve(State(console): State<Arc<Console>>, uri: Uri, request: HeaderMap) -> Response {
-    let file = console.files.iter().find(|file| file.path == uri.path());
-    let file = file.unwrap_or(&console.files[0]);
+    let page;
+    let mut assets = console.files.iter().skip(1);
+    let file = if let Some(asset) = assets.find(|file| file.path == uri.path()) {
+        asset
+    } else {
+        page = page_at(&console.files[0], uri.path());
+        &page
+    };
     let (tag, compressed) = file.prepared.get_or_init(|| prepare(&file.content));
     let headers = [
         (CONTENT_TYPE, file.media_type),
@@ -144,10 +153,23 @@ async fn serve(State(console): State<Arc<Console>>, uri: Uri, request: HeaderMap
     }
 }
 
+/// The page with addresses relative to `path`, so that they also hold under the path of a proxy.
+fn page_at(page: &File, path: &str) -> File {
+    let depth = path.matches('/').skip(1).take(PAGE_DEPTH_MAX).count();
+    let relative = format!("\"{}console/", "../".repeat(depth));
+    let content = String::from_utf8_lossy(&page.content).replace("\"/console/", &relative);
+    File {
+        path: page.path,
+        media_type: page.media_type,
+        content: Bytes::from(content),
+        prepared: OnceLock::new(),
+    }
+}
+
 /// Redirects people who enter the address of a node to the console. For programs, there is no such route.
 async fn redirect_browsers(request: Request) -> Response {
     if request.method().is_safe() && has(request.headers(), ACCEPT, "text/html") {
-        return Redirect::temporary("/console").into_response();
+        return Redirect::temporary("console").into_response();
     }
     route_not_found(request).await.into_response()
 }

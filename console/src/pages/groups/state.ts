@@ -1,0 +1,14 @@
+import { largest } from '../../format/numbers';
+
+/** The age of the oldest unread record from which `flotilla doctor` reports a group. */
+const BEHIND_MS = 300_000;
+
+/** `lags` is undefined while it is not known. Only a group that is known to keep up is green. */
+export function groupState(
+  members: number,
+  lags?: { records?: number | null; lag_ms?: number | null }[],
+): string {
+  if (members === 0) return 'no-members';
+  if ((largest(lags?.map((lag) => lag.lag_ms) ?? []) ?? 0) >= BEHIND_MS) return 'behind';
+  return lags?.some((lag) => lag.records != null) ? 'consuming' : 'lag-unknown';
+}
