@@ -65,7 +65,8 @@ export function Table<Row>({ id, defaultSort = '', empty, tools, ...grid }: Prop
 }
 
 function sortHeading<Row>(column: Column<Row>, order: Order, onSort: (order: Order) => void) {
-  if (!column.value) return { content: <span class="visually-hidden">{column.title}</span> };
+  if (!column.value)
+    return { content: <span class={column.showsTitle ? '' : 'visually-hidden'}>{column.title}</span> };
   const id = columnId(column);
   const isSorted = id === order.id;
   const desc = isSorted ? !order.desc : column.layout === 'number';

@@ -7,6 +7,8 @@ export interface Column<Row> {
   title: string;
   /** The value for sorting and filtering. A column without it holds buttons or links. */
   value?: (row: Row) => string | number | null | undefined;
+  /** Shows the title although the column has no `value`. */
+  showsTitle?: boolean;
   /** By default the value as text. */
   cell?: (row: Row) => ComponentChildren;
   /** `wide` takes the remaining width and cuts longer content. */

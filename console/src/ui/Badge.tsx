@@ -1,4 +1,6 @@
 import type { ComponentChildren } from 'preact';
+import { outage } from '../api/majority';
+import { useStore } from '../store';
 import type { Tone } from './Notice';
 
 const STATES: Record<Exclude<Tone, 'neutral'>, string[]> = {
@@ -34,7 +36,9 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
 /** The state of a node, partition, group, subscription, connector or service. */
 export function StateBadge({ state }: { state: string }) {
   const tone = (['good', 'warning', 'critical'] as const).find((tone) => STATES[tone].includes(state));
-  return <Badge tone={tone ?? 'neutral'}>{state.replaceAll('-', ' ')}</Badge>;
+  // Without a majority, a good state is only what was true before the outage.
+  const isDoubtful = useStore(outage) !== null && tone === 'good';
+  return <Badge tone={!tone || isDoubtful ? 'neutral' : tone}>{state.replaceAll('-', ' ')}</Badge>;
 }
 
 /** The response of an endpoint. */

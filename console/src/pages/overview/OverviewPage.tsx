@@ -56,7 +56,8 @@ function Overview({ cluster }: { cluster: Cluster }) {
           <HistoryChart
             title="Lag of groups, in records"
             metric="group_lag_records"
-            top={LINES_MAX}
+            top={SERIES_LOADED}
+            select={({ series }) => highest(series.filter(({ name }) => !isInternal(name)))}
             unit="count"
           />
         </Charts>

@@ -71,7 +71,7 @@ function columns(
     numberColumn('Records', (topic) => sizes.get(topic.name)?.records, count),
     numberColumn('Size', (topic) => sizes.get(topic.name)?.stored_bytes, bytes),
     secondary(numberColumn('Oldest record', (topic) => sizes.get(topic.name)?.age_ms || null, duration)),
-    secondary({ title: 'Policy', cell: (topic) => <Policy topic={topic.name} /> }),
+    secondary({ title: 'Policy', showsTitle: true, cell: (topic) => <Policy topic={topic.name} /> }),
     secondary(numberColumn('Partitions', (topic) => topic.partitions, count)),
     secondary(numberColumn('Replicas', (topic) => topic.replication_factor, count)),
   ];
