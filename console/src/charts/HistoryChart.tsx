@@ -4,7 +4,7 @@ import { useMemo, useState } from 'preact/hooks';
 import { clockOffsetMs } from '../api/clock';
 import { type History, historyQuery, type HistorySelection } from '../api/history';
 import { duration, largest } from '../format/numbers';
-import { oneLine } from '../format/text';
+import { oneLine, unescaped } from '../format/text';
 import { Loaded } from '../ui/Loaded';
 import { Section } from '../ui/Section';
 import { Time } from '../ui/Time';
@@ -94,7 +94,8 @@ function PlotWithLegend({
                   stroke-dasharray={DASHES[index]?.join(' ')}
                 />
               </svg>
-              {oneLine(line.name, 48)} <strong>{format(line.values[step] ?? null)}</strong>
+              {oneLine(line.name.replace(/^[^/]+(?=\/)/, unescaped), 48)}{' '}
+              <strong>{format(line.values[step] ?? null)}</strong>
               {!!caughtUpInMs && (line.values.at(-1) ?? 0) >= FORECAST_LAG_MIN && (
                 <span>, caught up in {duration(caughtUpInMs)}</span>
               )}

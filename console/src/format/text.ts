@@ -19,3 +19,13 @@ export function sentence(message: string): string {
   const text = visible(message.replace(/^[a-z](?=[a-z]*([,:]? |$))/, (letter) => letter.toUpperCase()));
   return /[.?!]$/.test(text) ? text : `${text}.`;
 }
+
+/** The id that a Kafka client has chosen, of which `pay_3A1.escaped` is the stored form. Other ids stay. */
+export function unescaped(id: string): string {
+  if (!id.endsWith('.escaped')) return id;
+  try {
+    return decodeURIComponent(id.slice(0, -'.escaped'.length).replaceAll('_', '%'));
+  } catch {
+    return id;
+  }
+}

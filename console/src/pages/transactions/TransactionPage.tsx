@@ -9,6 +9,7 @@ import {
 import type { Change } from '../../changes/change';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { count, counted, duration } from '../../format/numbers';
+import { unescaped } from '../../format/text';
 import { links } from '../../routing/links';
 import type { Route } from '../../routing/route';
 import { type Column, linkColumn, numberColumn } from '../../table/column';
@@ -33,7 +34,7 @@ export function TransactionPage({ name }: Route) {
   const state = query.data?.transaction.state;
   return (
     <Page
-      title={name}
+      title={unescaped(name)}
       parent={{ title: 'Transactions', href: links.transactions }}
       status={state && <StateBadge state={state} />}
       actions={state === 'open' && <ChangeButton change={abortChange(name)} />}
@@ -84,7 +85,7 @@ function TransactionDetails({ described: { transaction, partitions, groups } }: 
 function abortChange(id: string): Change {
   return {
     verb: 'Abort',
-    title: `Abort the transaction ${id}`,
+    title: `Abort the transaction ${unescaped(id)}`,
     right: { action: 'publish', resource: `transaction:${id}` },
     isDestructive: true,
     async plan() {
@@ -99,7 +100,7 @@ function abortChange(id: string): Change {
         ),
         basis: [transaction.producer_id, transaction.producer_epoch],
         call: abortTransaction(id),
-        report: () => `Aborted the transaction ${id}.`,
+        report: () => `Aborted the transaction ${unescaped(id)}.`,
       };
     },
   };

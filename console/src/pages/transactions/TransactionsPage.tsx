@@ -2,15 +2,21 @@ import { useQuery } from '@tanstack/preact-query';
 import type { Bodies } from '../../api/call';
 import { transactionsQuery } from '../../api/transactions';
 import { duration } from '../../format/numbers';
+import { oneLine, unescaped } from '../../format/text';
 import { links } from '../../routing/links';
-import { type Column, linkColumn, numberColumn, secondary, stateColumn } from '../../table/column';
+import { type Column, numberColumn, secondary, stateColumn } from '../../table/column';
 import { Table } from '../../table/Table';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
 
 const COLUMNS: Column<Bodies['TransactionLine']>[] = [
-  linkColumn('Transactional id', (row) => row.id, links.transaction),
+  {
+    title: 'Transactional id',
+    value: (row) => unescaped(row.id),
+    cell: (row) => <a href={links.transaction(row.id)}>{oneLine(unescaped(row.id), 255)}</a>,
+    layout: 'wrap',
+  },
   stateColumn((row) => row.state),
   numberColumn('Age', (row) => row.open_for_ms, duration),
   secondary(numberColumn('Timeout', (row) => row.timeout_ms, duration)),
