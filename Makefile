@@ -315,6 +315,12 @@ test-alerts: ## Test the alert rules with promtool
 test-incident: dev test-alerts ## Cause each critical alert on real nodes with a real Prometheus, in about 7 minutes (needs root)
 	@tests/monitoring/incident.py $(BINARY)
 
+.PHONY: test-kubernetes
+test-kubernetes: $(NODE_TARGET) ## Install the Helm chart on a real Kubernetes, then update, disturb and grow it under load (needs root, cgroup v1 and micromamba)
+	@.ci/servers containerd
+	@.ci/deps runc containernetworking-plugins busybox-static iproute2 kcat openssl python3
+	@tests/kubernetes/with-cluster $(NODE_DIRECTORY)/flotilla python3 -Bu $(CURDIR)/tests/kubernetes/chart.py
+
 .PHONY: test-package
 test-package: build ## Test installation, restart, upgrade and removal of the package in Debian containers
 	@.ci/with-docker cluster/package/test $(DIST)/flotilla
