@@ -151,7 +151,7 @@ def wait_for_pods(count: int) -> None:
         nodes = get("statefulset/flotilla")
         status = nodes["status"]
         is_current = status.get("observedGeneration") == nodes["metadata"]["generation"]
-        return is_current and status.get("readyReplicas") == status.get("updatedReplicas") == count
+        return bool(is_current and status.get("readyReplicas") == status.get("updatedReplicas") == count)
 
     wait_until(f"{count} pods are updated and ready", are_ready)
     wait_until("all replicas are current", lambda: not error_of("flotilla", "cluster", "status", "--check"))
