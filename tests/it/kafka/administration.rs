@@ -200,6 +200,7 @@ async fn settings_are_read_back(to: &mut Connection) {
     assert_eq!(value_of(&of_broker["num.partitions"]).0, "3");
     assert_eq!(value_of(&of_broker["default.replication.factor"]).0, "1");
     assert_eq!(value_of(&of_broker["message.max.bytes"]).0, "1048576");
+    assert_eq!(value_of(&of_broker["connections.max.reauth.ms"]).0, "0");
     assert_eq!(partitions_of(to, "set", false).await, Ok(3));
     assert_eq!(partitions_of(to, "automatic", true).await, Ok(3));
 }

@@ -61,10 +61,13 @@ pub(crate) fn describe(config: &KafkaConfig, node: &NodeFacts<'_>) -> Vec<Settin
 fn own_values(config: &KafkaConfig, node: &NodeFacts<'_>) -> Vec<(&'static str, ValueType, String)> {
     use ValueType::{Boolean, Int, List, Long, Short};
     let factor = node.default_replication_factor;
+    // For Kafka, 0 means never.
+    let login_lifetime = config.login_lifetime.unwrap_or_default();
     vec![
         ("auto.create.topics.enable", Boolean, config.creates_topics.to_string()),
         ("broker.id", Int, node.id.to_string()),
         ("connections.max.idle.ms", Long, config.idle_limit.as_millis().to_string()),
+        ("connections.max.reauth.ms", Long, login_lifetime.as_millis().to_string()),
         ("default.replication.factor", Int, factor.to_string()),
         ("delete.topic.enable", Boolean, "true".to_owned()),
         ("fetch.max.bytes", Int, FETCH_BYTES_MAX.to_string()),
