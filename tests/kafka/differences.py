@@ -27,6 +27,7 @@ NUMBERS = {"bool": "?", "int8": "b", "int16": "h", "uint16": "H", "int32": "i", 
 IGNORED = re.compile("ErrorMessage|TopicId|ClusterId|Host|Port|MemberId|Leader$|LeaderEpoch|Documentation|Records|ProducerId")
 # The leader or the coordinator is not ready yet.
 RETRIED = re.compile(r"'ErrorCode': (5|6|14|15|16)\b")
+RESPONSE_SECONDS = 25
 
 
 def has(versions: str, version: int) -> bool:
@@ -116,10 +117,14 @@ def ask(jar: zipfile.ZipFile, address: str, name: str, version: int, fields: Fie
     frame = header + request.write(request.definition, "request", fields)
     host, port = address.rsplit(":", 1)
     for _ in range(50):
-        with socket.create_connection((host, int(port)), 60) as connection:
+        with socket.create_connection((host, int(port)), RESPONSE_SECONDS) as connection:
             connection.sendall(struct.pack(">i", len(frame)) + frame)
             stream = connection.makefile("rb")
-            if not (size := stream.read(4)):
+            try:
+                size = stream.read(4)
+            except TimeoutError:
+                return "no response"
+            if not size:
                 return "the connection is closed"
             body = stream.read(int.from_bytes(size))[5 if response.is_flexible and name != "ApiVersions" else 4 :]
         decoded = response.read(response.definition, "response", io.BytesIO(body))
