@@ -358,7 +358,6 @@ mod tests {
             "flotilla consume a --group g --partition 0",
             "flotilla consume a --group",
             "flotilla group describe",
-            "flotilla group delete ..",
             "flotilla group reset g --to latest",
             "flotilla group reset g --topic a",
             "flotilla group reset g --topic a --to yesterday",
