@@ -6,6 +6,7 @@
 //! scheduled. While tasks are late, the rate is halved repeatedly, down to a minimum. Afterwards it grows slowly.
 //! (LEDBAT, RFC 6817, uses the same idea for background transport.) The rate is never less than twice the rate at
 //! which the node receives new data, even if that exceeds the maximum. Otherwise a follower might never catch up.
+//! Each further follower of the same group needs the new data once more.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,6 +38,8 @@ pub(crate) struct Pace {
     /// Number of bytes that all groups of the node have appended.
     taken_in: Arc<AtomicU64>,
     state: Arc<Mutex<State>>,
+    /// Each follower of the group holds a weak reference while it waits.
+    waiting: Arc<()>,
 }
 
 struct State {
@@ -74,6 +77,15 @@ impl Pace {
             most: bytes_per_second,
             taken_in: Arc::default(),
             state: Arc::new(Mutex::new(state)),
+            waiting: Arc::default(),
+        }
+    }
+
+    /// The same rate, for the followers of another group.
+    pub(crate) fn for_group(&self) -> Self {
+        Self {
+            waiting: Arc::default(),
+            ..self.clone()
         }
     }
 
@@ -85,6 +97,7 @@ impl Pace {
     /// Waits until `bytes` may be sent.
     pub(crate) async fn take(&self, bytes: usize) {
         if self.most > 0 {
+            let _waits = Arc::downgrade(&self.waiting);
             let now = Instant::now();
             let turn = self.reserve(bytes, now).max(now + PROBE);
             sleep_until(turn).await;
@@ -112,7 +125,8 @@ impl Pace {
         }
         let taken_in = self.taken_in.load(Ordering::Relaxed);
         state.intake.observe(taken_in, now);
-        let (most, enough) = (self.most as f64, 2.0 * state.intake.rate);
+        let followers = Arc::weak_count(&self.waiting).max(1) as f64;
+        let (most, enough) = (self.most as f64, (followers + 1.0) * state.intake.rate);
         state.rate = state.rate.min(most).max(most / RANGE).max(enough);
     }
 }
@@ -184,6 +198,19 @@ mod tests {
         pace.adapt(Duration::from_secs(1), later);
         let rate = pace.state.lock().rate;
         assert!((19_000.0..=20_100.0).contains(&rate), "{rate}");
+    }
+
+    #[tokio::test]
+    async fn each_follower_of_a_group_gets_more_than_the_intake_rate() {
+        let pace = Pace::new(6_000).for_group();
+        let mut followers = [(); 3].map(|()| Box::pin(pace.take(1_000)));
+        for follower in &mut followers {
+            assert_eq!(follower.now_or_never(), None);
+        }
+        pace.note_intake(20_000);
+        pace.adapt(Duration::ZERO, Instant::now() + Duration::from_secs(2));
+        let rate = pace.state.lock().rate;
+        assert!(rate > 30_000.0, "{rate}");
     }
 
     #[test]

@@ -380,7 +380,7 @@ impl RaftNode {
         let store = LogStore::new(
             log.clone(),
             self.group_commit.clone(),
-            self.catch_up.clone(),
+            self.catch_up.for_group(),
         );
         let append_times = store.append_times.clone();
         let raft = Raft::new(
