@@ -4,7 +4,7 @@ import { POLL_MS } from './queries';
 
 /** It needs neither a sign-in nor a majority, and a node that is unhealthy answers with the same body. */
 async function readClusterName({ signal }: { signal: AbortSignal }): Promise<string> {
-  const response = await fetch(BASE + '/health', { signal, cache: 'no-store' });
+  const response = await fetch(`${BASE}/health`, { signal, cache: 'no-store' });
   const { cluster } = await response.json();
   if (typeof cluster !== 'string') throw new Error('the node does not name its cluster');
   return cluster;

@@ -47,7 +47,7 @@ export function FieldChoice({ records }: { records: TopicRecord[] }) {
     redirect(withParameters({ columns: next.join(',') }));
   };
   return (
-    <div class="row" role="group" aria-label="Fields as columns">
+    <fieldset class="row" aria-label="Fields as columns">
       <span class="muted">Columns</span>
       {names.map((name) => (
         <button
@@ -60,6 +60,6 @@ export function FieldChoice({ records }: { records: TopicRecord[] }) {
           {oneLine(name, 40)}
         </button>
       ))}
-    </div>
+    </fieldset>
   );
 }

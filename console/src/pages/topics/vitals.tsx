@@ -29,7 +29,7 @@ export function useRate(): (topic: string) => number | null {
   const rates = new Map(data?.series.map(({ name, values }) => [name, values.at(-1) ?? null]));
   // The history leaves out a series that was always zero.
   const absent = data?.times_ms.length && !data.truncated ? 0 : null;
-  return (topic) => (rates.has(topic) ? rates.get(topic)! : absent);
+  return (topic) => (rates.has(topic) ? (rates.get(topic) ?? null) : absent);
 }
 
 /** The list of topics has no settings, so each row that is shown reads its own. */
