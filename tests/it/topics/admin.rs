@@ -7,6 +7,7 @@ use flotilla_client::{
     ProducerConfig, ProducerRecord, TopicName,
 };
 use flotilla_harness::cluster::Cluster;
+use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use flotilla_harness::workload::read_whole;
 use flotilla_protocol::v1;
@@ -71,7 +72,9 @@ async fn recreated_topic_inherits_nothing() {
 
     phase("delete, and create again");
     admin.delete_topic(&topic).await.unwrap();
-    let gone = admin.describe_topic(&topic).await.unwrap_err();
+    // Another node can describe it until it has applied the deletion.
+    let described = async || admin.describe_topic(&topic).await.err();
+    let gone = until("the topic is unknown", Duration::from_secs(30), described).await;
     assert_eq!(gone.code(), ErrorCode::UnknownTopic);
     assert!(admin.list_topics().await.unwrap().is_empty());
     let gone = admin.delete_topic(&topic).await.unwrap_err();

@@ -24,8 +24,6 @@ use crate::core::origin::Origin;
 use crate::core::quotas::partitions;
 use crate::core::{errors, majority};
 
-/// How long a description waits for the latest metadata.
-const LATEST_METADATA_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a decision of the metadata group.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum time for a new topic to get all its leaders. After that, the response is sent without the missing
@@ -250,8 +248,6 @@ impl LocalCall for v1::DescribeTopicsRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
-        // The topic may have been changed or deleted a moment ago through another node. During an election, the copy has to do.
-        let _ = timeout(LATEST_METADATA_TIMEOUT, service.node.catch_up()).await;
         let found = find_topics(&service.node, &self.names, &origin).await?;
         majority::note_if_missing(&service.node, RaftGroupId::METADATA, &origin);
         let known: Vec<_> = found
