@@ -8,6 +8,7 @@
 //! hash.
 
 mod action;
+mod escaped_ids;
 mod explanation;
 mod keys;
 mod name_pattern;

@@ -5,6 +5,7 @@ use std::fmt;
 use flotilla_types::internal_names::PREFIX;
 use flotilla_types::{GroupId, JobName, NameError, Principal, ServiceType, TopicName, WorkName};
 
+use super::escaped_ids;
 use super::{AccessAction, AccessRuleError, NamePattern};
 
 /// The kind of a resource.
@@ -260,7 +261,7 @@ impl ResourcePattern {
 
     /// Whether the pattern would match this resource if wildcards matched internal names.
     pub fn spells(&self, resource: Resource<'_>, principal: &Principal) -> bool {
-        let matches = |name: &NamePattern| name.matches(resource.name(), principal);
+        let matches = |name: &NamePattern| spells(name, resource, principal);
         self.kind == resource.kind() && self.name.as_ref().is_none_or(matches)
     }
 
@@ -268,9 +269,18 @@ impl ResourcePattern {
     pub fn matches(&self, resource: Resource<'_>, principal: &Principal) -> bool {
         let matches = |name: &NamePattern| {
             (!resource.is_internal() || name.reaches_internal(resource.name()))
-                && name.matches(resource.name(), principal)
+                && spells(name, resource, principal)
         };
         self.kind == resource.kind() && self.name.as_ref().is_none_or(matches)
+    }
+}
+
+fn spells(pattern: &NamePattern, resource: Resource<'_>, principal: &Principal) -> bool {
+    match resource.kind() {
+        ResourceKind::Group | ResourceKind::Transaction => {
+            escaped_ids::matches(pattern, resource.name(), principal)
+        }
+        _ => pattern.matches(resource.name(), principal),
     }
 }
 

@@ -311,3 +311,34 @@ fn a_denied_prefix_applies_to_escaped_ids() {
         "consume group:pay_5Fa_3Ab.escaped"
     ));
 }
+
+#[test]
+fn underscore_in_a_pattern_matches_no_other_escaped_character() {
+    let team = subject("key:team");
+    for (pattern, stored, is_match) in [
+        ("shop_*", "shop_3Abilling.escaped", false),
+        ("shop_3*", "shop_3Abilling.escaped", false),
+        ("shop_*", "shop_5Fa_3Ab.escaped", true),
+        ("my_shop*", "my_5Fshop_3A1.escaped", true),
+        ("shop_3A*", "shop_3Abilling.escaped", true),
+        ("shop*", "shop_3Abilling.escaped", true),
+        ("shop_*", "shop_3Abilling", true),
+    ] {
+        let wanted = format!("consume group:{stored}");
+        let granted = rules(&[&format!("key:team consume group:{pattern}")]);
+        assert_eq!(
+            allows(&granted, &team, &wanted),
+            is_match,
+            "{pattern} {stored}"
+        );
+        let denied = rules(&[
+            "key:team consume group:*",
+            &format!("key:team deny-consume group:{pattern}"),
+        ]);
+        assert_eq!(
+            allows(&denied, &team, &wanted),
+            !is_match,
+            "{pattern} {stored}"
+        );
+    }
+}
