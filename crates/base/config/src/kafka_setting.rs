@@ -6,7 +6,7 @@
 use flotilla_batch::TimestampType;
 use flotilla_types::limits::RECORD_BYTES_MAX;
 
-use self::KafkaEffect::{ChecksBatches, Key, Nothing};
+use self::KafkaEffect::{ChecksBatches, Key, Nothing, Tiers};
 use self::KafkaValues::{Boolean, Int, Long, Ratio, Replicas, Word, Words};
 use crate::topic_config::{RETENTION_BYTES_MIN, RETENTION_MS_MIN};
 use crate::{TopicConfig, TopicConfigError};
@@ -45,6 +45,8 @@ pub enum KafkaEffect {
     Key(&'static str),
     /// It limits the batches of Kafka's producers.
     ChecksBatches,
+    /// It determines the [`LocalRetention`](crate::LocalRetention).
+    Tiers,
     Nothing,
 }
 
@@ -94,8 +96,8 @@ const TABLE: &[KafkaSetting] = &[
     row("index.interval.bytes", COUNT, "4096", "log.index.interval.bytes", Nothing),
     KafkaSetting { default: None, ..row("internal.segment.bytes", POSITIVE, "", "", Nothing) },
     row("leader.replication.throttled.replicas", Replicas, "", "", Nothing),
-    row("local.retention.bytes", Long(-2), "-2", "log.local.retention.bytes", Nothing),
-    row("local.retention.ms", Long(-2), "-2", "log.local.retention.ms", Nothing),
+    row("local.retention.bytes", Long(-2), "-2", "log.local.retention.bytes", Tiers),
+    row("local.retention.ms", Long(-2), "-2", "log.local.retention.ms", Tiers),
     row("max.compaction.lag.ms", Long(-1), LONG_MAX, "log.cleaner.max.compaction.lag.ms", Key("max_compaction_lag_ms")),
     row("max.decompressed.message.bytes", POSITIVE, "8388608", "max.decompressed.message.bytes", ChecksBatches),
     row("max.message.bytes", COUNT, "1048576", "message.max.bytes", Key("max_record_bytes")),
@@ -110,7 +112,7 @@ const TABLE: &[KafkaSetting] = &[
     row("remote.copy.lag.ms", Long(-1), "0", "log.remote.copy.lag.ms", Nothing),
     row("remote.log.copy.disable", Boolean, "false", "", Nothing),
     row("remote.log.delete.on.disable", Boolean, "false", "", Nothing),
-    row("remote.storage.enable", Boolean, "false", "", Nothing),
+    row("remote.storage.enable", Boolean, "false", "", Tiers),
     row("retention.bytes", Long(i64::MIN), "-1", "log.retention.bytes", Key("retention_bytes")),
     row("retention.ms", Long(-1), "604800000", "log.retention.ms", Key("retention_ms")),
     row("segment.bytes", POSITIVE, "1073741824", "log.segment.bytes", Nothing),
@@ -150,16 +152,13 @@ impl KafkaSetting {
     pub const fn counterpart(&self) -> Option<&'static str> {
         match self.effect {
             Key(key) => Some(key),
-            ChecksBatches | Nothing => None,
+            ChecksBatches | Tiers | Nothing => None,
         }
     }
 
     /// Returns the value as Kafka would show it. A value that would mislead its user is refused.
     pub fn parse(&self, text: &str) -> Result<String, TopicConfigError> {
         let expected = match (self.name, self.values.parse(text.trim())) {
-            ("remote.storage.enable", Some(value)) if value != "false" => {
-                "false, because Kafka's tiered storage is not supported"
-            }
             ("cleanup.policy", Some(value)) if value.is_empty() => {
                 "compact, delete or both; retention.ms=-1 keeps all records"
             }

@@ -137,7 +137,7 @@ impl Visibility {
 /// Why a topic configuration is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TopicConfigError {
-    #[error("{key:?} is not a topic configuration key: use one of {}", TopicConfig::KEYS.join(", "))]
+    #[error("{key:?} is not a topic configuration key: use one of {}, local_retention_bytes, local_retention_ms", TopicConfig::KEYS.join(", "))]
     UnknownKey { key: String },
     #[error("invalid value {value:?} for {key}: expected {expected}")]
     Value {
@@ -298,14 +298,14 @@ fn parse_within<T: FromStr + PartialOrd>(text: &str, range: RangeInclusive<T>) -
 }
 
 /// Parses a limit, where -1 means none. Returns `None` if the string is invalid.
-fn parse_bound(text: &str, min: u64) -> Option<Option<u64>> {
+pub(crate) fn parse_bound(text: &str, min: u64) -> Option<Option<u64>> {
     if text == "-1" {
         return Some(None);
     }
     parse_within(text, min..=i64::MAX as u64).map(Some)
 }
 
-fn print_bound(bound: &Option<u64>) -> String {
+pub(crate) fn print_bound(bound: &Option<u64>) -> String {
     bound.map_or_else(|| "-1".to_owned(), |bound| bound.to_string())
 }
 

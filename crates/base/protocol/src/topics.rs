@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_config::{KafkaSetting, TopicConfig, TopicConfigError};
+use flotilla_config::{KafkaSetting, LocalRetention, TopicConfig, TopicConfigError};
 use flotilla_types::{ErrorCode, NameError};
 
 use crate::ApiError;
@@ -16,12 +16,14 @@ pub fn parse_config(entries: &BTreeMap<String, String>) -> Result<TopicConfig, T
     config.verify()
 }
 
-/// Like [`parse_config`], for requests that can also have Kafka's settings. These are checked, and left out of the result.
+/// Like [`parse_config`], for requests that can also have Kafka's settings and those of tiered storage. These are checked,
+/// and left out of the result.
 pub fn parse_settings(entries: &BTreeMap<String, String>) -> Result<TopicConfig, TopicConfigError> {
     let mut config = TopicConfig::default();
     for (key, value) in entries {
         match KafkaSetting::stored_as(key) {
             Some(setting) => drop(setting.parse(value)?),
+            None if LocalRetention::is_key(key) => drop(LocalRetention::parse_value(key, value)?),
             None => config.set(key, value)?,
         }
     }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use flotilla_cdc_config::TopicPatterns;
-use flotilla_config::TopicConfig;
+use flotilla_config::{LocalRetention, TopicConfig};
 use flotilla_protocol::ApiError;
 use flotilla_secrets::SecretKeys;
 use flotilla_state::metadata::{
@@ -241,26 +241,24 @@ fn create(name: &TopicName, wanted: &WantedTopic, rules: &Rules<'_>) -> Result<S
         .config
         .entries()
         .into_iter()
-        .filter(|(key, _)| wanted.named_keys.contains(*key));
-    let config: Vec<_> = config.collect();
+        .filter(|(key, _)| wanted.named_keys.contains(*key))
+        .map(|(key, value)| (key.to_owned(), value));
+    let config: Vec<_> = config.chain(wanted.local_retention.clone()).collect();
     let mut fields: Vec<_> = config
         .iter()
-        .map(|(key, value)| field(*key, None, Some(value.clone())))
+        .map(|(key, value)| field(key.clone(), None, Some(value.clone())))
         .collect();
     let partitions = wanted.partitions.iter();
     fields.extend(partitions.map(|count| field("partitions", None, Some(count.to_string()))));
     let replicas = wanted.replication_factor.iter();
     fields.extend(replicas.map(|count| field("replication_factor", None, Some(count.to_string()))));
-    let config = config
-        .into_iter()
-        .map(|(key, value)| (key.to_owned(), value));
     let command = MetadataCommand::CreateTopic {
         name: name.clone(),
         partitions: wanted.partitions.unwrap_or(1),
         replication_factor: wanted
             .replication_factor
             .unwrap_or(rules.default_replication_factor),
-        config: config.collect(),
+        config,
         is_internal: false,
     };
     let mut commands = vec![match wanted.replication_factor {
@@ -295,15 +293,17 @@ fn update(
         fields.push(field("replication_factor", before, after));
     }
     let mut commands = Vec::new();
-    let config = changed_config(&topic.config, &wanted.config);
+    let mut config = changed_config(&topic.config, &wanted.config);
+    config.extend(changed_local_retention(topic, wanted));
     if !config.is_empty() {
         let set = config
             .iter()
             .filter_map(|field| Some((field.name.to_string(), field.after.clone()?)));
+        let unset = config.iter().filter(|field| field.after.is_none());
         commands.push(MetadataCommand::AlterTopic {
             name: topic.name.clone(),
             set: set.collect(),
-            unset: Vec::new(),
+            unset: unset.map(|field| field.name.to_string()).collect(),
         });
         fields.extend(config);
     }
@@ -358,6 +358,20 @@ fn changed_config(before: &TopicConfig, after: &TopicConfig) -> Vec<Field> {
     different
         .map(|((key, before), (_, after))| field(key, Some(before), Some(after)))
         .collect()
+}
+
+fn changed_local_retention(topic: &Topic, wanted: &WantedTopic) -> impl Iterator<Item = Field> {
+    let mut before = LocalRetention::entries(&topic.kafka_settings);
+    let fields = LocalRetention::KEYS.map(|key| {
+        field(
+            key,
+            before.remove(key),
+            wanted.local_retention.get(key).cloned(),
+        )
+    });
+    fields
+        .into_iter()
+        .filter(|field| field.before != field.after)
 }
 
 fn version_text(version: u32) -> String {

@@ -8,7 +8,7 @@ use flotilla_state::metadata::{
     Availability, FormatLevel, MetadataChange, MetadataCommand, MetadataOutcome, MetadataState,
     NodeDuty,
 };
-use flotilla_types::{ErrorCode, Lineage, NodeAddresses, NodeId, Timestamp, TopicName};
+use flotilla_types::{ErrorCode, FoundingId, Lineage, NodeAddresses, NodeId, Timestamp, TopicName};
 use proptest::prelude::*;
 
 use super::messages::{Versions, write_manifest, write_plan};
@@ -143,6 +143,37 @@ fn plan_for_new_topic_lists_only_specified_fields() {
     assert_eq!((topic.partition_count(), topic.replication_factor), (4, 3));
     assert_eq!(topic.schema_version(), 1);
     assert_eq!(topic.schemas[0].created_at, KEEP.now);
+}
+
+#[test]
+fn local_retention_is_exported_and_its_removal_is_listed() {
+    let mut state = cluster();
+    let _ = state.apply(&MetadataCommand::RaiseFormatLevel {
+        level: FormatLevel::CURRENT,
+        founding: FoundingId::new(1),
+    });
+    let by_time = with("orders", "local_retention_ms", "0");
+    let response = apply(&mut state, &[by_time], &KEEP).unwrap();
+    assert_eq!(fields(&response), ["local_retention_ms: nothing -> 0"]);
+    let exported = write_manifest(&state).unwrap().topics;
+    assert_eq!(plan(&state, &exported, &KEEP).unwrap().unchanged, 1);
+
+    let by_size = with("orders", "local_retention_bytes", "-1");
+    let response = apply(&mut state, &[by_size], &KEEP).unwrap();
+    assert_eq!(
+        fields(&response),
+        [
+            "local_retention_bytes: nothing -> -1",
+            "local_retention_ms: 0 -> nothing"
+        ]
+    );
+    let response = apply(&mut state, &[spec("orders")], &KEEP).unwrap();
+    assert_eq!(fields(&response), ["local_retention_bytes: -1 -> nothing"]);
+    assert!(
+        state
+            .topics()
+            .all(|topic| topic.local_retention().is_none())
+    );
 }
 
 #[test]

@@ -9,7 +9,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::limits::TRANSACTION_PARTS_MAX;
 use flotilla_state::metadata::{
-    FormatLevel, MetadataCommand, MetadataState, TransactionPart, WorkKind,
+    FormatLevel, MetadataCommand, MetadataState, Topic, TransactionPart, WorkKind,
 };
 use flotilla_types::limits::MANIFEST_TOPICS_MAX;
 use flotilla_types::{ClusterId, ErrorCode, TopicName};
@@ -27,6 +27,7 @@ use crate::api::cluster::availability;
 use crate::api::connectors::drop_slot;
 use crate::api::jobs::JobService;
 use crate::api::subscriptions::{start_offsets, work_id};
+use crate::api::topics::check_tiering;
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::compute::compute;
@@ -82,6 +83,7 @@ impl ManifestService {
         let timeout =
             CHANGE_TIMEOUT + Duration::from_secs((manifest.size() / BYTES_PER_SECOND_MIN) as u64);
         let wanted = Arc::new(compute_in_time(origin, move || Wanted::read(manifest)).await?);
+        self.check_tiered_topics(&wanted).await?;
         let factors = wanted.topics.values();
         let factors: Vec<_> = factors
             .filter_map(|topic| topic.replication_factor)
@@ -134,6 +136,21 @@ impl ManifestService {
                 }
             }
         }
+    }
+
+    async fn check_tiered_topics(&self, wanted: &Wanted) -> Result<(), ApiError> {
+        for (name, topic) in &wanted.topics {
+            // An exported file must apply even if the archive has been turned off.
+            let state = self.node.state();
+            if state
+                .topic_named(name)
+                .and_then(Topic::local_retention)
+                .is_none()
+            {
+                check_tiering(&self.node, name, &topic.local_retention).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the current metadata of the cluster.

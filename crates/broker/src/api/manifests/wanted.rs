@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_cdc_config::{Generation, Properties};
-use flotilla_config::{QuotaLimits, QuotaSubject, SubscriptionSettings, TopicConfig};
+use flotilla_config::{
+    LocalRetention, QuotaLimits, QuotaSubject, SubscriptionSettings, TopicConfig,
+};
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::limits::WORK_CONFIG_BYTES_MAX;
@@ -37,6 +39,8 @@ pub(super) struct WantedTopic {
     /// The complete configuration: keys that the manifest does not name have their default.
     pub(super) config: TopicConfig,
     pub(super) named_keys: BTreeSet<String>,
+    /// Those of [`LocalRetention::KEYS`] that the manifest names. Without them, the topic is not tiered.
+    pub(super) local_retention: BTreeMap<String, String>,
     pub(super) schema: Option<Arc<str>>,
 }
 
@@ -95,12 +99,19 @@ impl Wanted {
 }
 
 impl WantedTopic {
-    fn read(spec: v1::TopicSpec) -> Result<Self, ApiError> {
+    fn read(mut spec: v1::TopicSpec) -> Result<Self, ApiError> {
+        let mut local_retention = BTreeMap::new();
+        for key in LocalRetention::KEYS {
+            if let Some(value) = spec.config.remove(key) {
+                local_retention.insert(key.to_owned(), LocalRetention::parse_value(key, &value)?);
+            }
+        }
         Ok(Self {
             partitions: spec.partitions,
             replication_factor: spec.replication_factor,
             config: parse_config(&spec.config)?,
             named_keys: spec.config.into_keys().collect(),
+            local_retention,
             schema: spec.schema.map(Arc::from),
         })
     }

@@ -7,6 +7,8 @@ mod delete_records;
 mod find_record;
 mod first_leaders;
 mod service;
+mod tiering;
 mod validate;
 
 pub(crate) use service::{TopicService, refuse_compacted_internal};
+pub(crate) use tiering::check_tiering;

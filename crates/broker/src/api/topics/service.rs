@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_config::CleanupPolicy;
+use flotilla_config::{CleanupPolicy, LocalRetention};
 use flotilla_protocol::topics::{parse_settings, write_config};
 use flotilla_protocol::v1::topic_description::Result as Description;
 use flotilla_protocol::{ApiError, v1};
@@ -14,6 +14,7 @@ use flotilla_types::{ErrorCode, RaftGroupId, TopicName};
 use tokio::time::{Instant, timeout};
 
 use super::first_leaders::wait_for_leaders;
+use super::tiering::{check_assigned_tiering, check_tiering};
 use crate::api::metadata::{Leaders, find_leaders, find_topics, partition_messages};
 use crate::api::subscriptions::{has_dead_letters, refuse_compaction, refuse_deletion};
 use crate::core::audit::Change;
@@ -45,6 +46,7 @@ impl TopicService {
     ) -> Result<(MetadataCommand, TopicName), ApiError> {
         let name = TopicName::parse(&request.name)?;
         parse_settings(&request.config)?;
+        check_tiering(&self.node, &name, &request.config).await?;
         self.node
             .leave_out_kafka_settings(name.as_str(), &mut request.config, &mut Vec::new())
             .await;
@@ -74,12 +76,14 @@ impl TopicService {
         command: &MetadataCommand,
         name: &TopicName,
     ) -> Result<v1::Topic, ApiError> {
+        check_assigned_tiering(&self.node, command)?;
         self.change(command).await?;
         self.with_leaders(name).await
     }
 
     /// Fails as the metadata group would if it applied the command now.
     pub(crate) fn rehearse(&self, command: &MetadataCommand) -> Result<(), ApiError> {
+        check_assigned_tiering(&self.node, command)?;
         let marked = partitions::marked(&self.node, command);
         let mut state = MetadataState::clone(&self.node.state());
         match state.apply(marked.as_ref().unwrap_or(command)).outcome {
@@ -96,6 +100,7 @@ impl TopicService {
     ) -> Result<(MetadataCommand, TopicName), ApiError> {
         let name = TopicName::parse(&request.name)?;
         let policy = check_changes(&request.set, &request.reset)?;
+        check_tiering(&self.node, &name, &request.set).await?;
         self.node
             .leave_out_kafka_settings(name.as_str(), &mut request.set, &mut request.reset)
             .await;
@@ -178,7 +183,9 @@ impl TopicService {
 
     fn message(&self, topic: &Topic, leaders: &Leaders) -> v1::Topic {
         let mut config = write_config(&topic.config);
-        config.extend(topic.kafka_settings.clone());
+        let mut others = topic.kafka_settings.clone();
+        others.extend(LocalRetention::entries(&topic.kafka_settings));
+        config.extend(others.clone());
         let explicit_keys = topic.explicit_keys().map(str::to_owned);
         v1::Topic {
             id: topic.id.get(),
@@ -186,9 +193,7 @@ impl TopicService {
             replication_factor: topic.replication_factor,
             config,
             partitions: partition_messages(&self.node, topic, leaders),
-            explicit_keys: explicit_keys
-                .chain(topic.kafka_settings.keys().cloned())
-                .collect(),
+            explicit_keys: explicit_keys.chain(others.into_keys()).collect(),
         }
     }
 }

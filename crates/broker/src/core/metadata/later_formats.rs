@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_config::{KafkaSetting, SubscriptionSettings, TopicConfig, TopicProfile};
+use flotilla_config::{
+    KafkaSetting, LocalRetention, SubscriptionSettings, TopicConfig, TopicProfile,
+};
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessRule, ResourceKind};
 use flotilla_state::metadata::{FormatLevel, MetadataCommand, Topic, WorkCommand, WorkKind};
@@ -104,7 +106,7 @@ impl Node {
         if self.state().format_level() >= Topic::KAFKA_SETTINGS_LEVEL {
             return;
         }
-        reset.retain(|key| !is_kafkas(key));
+        reset.retain(|key| !is_kafkas(key) && !LocalRetention::is_key(key));
         for key in keys {
             set.remove(&key);
             tracing::warn!(

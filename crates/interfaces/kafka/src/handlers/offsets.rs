@@ -107,7 +107,7 @@ async fn look_up(client: &Client, name: &str, index: i32, timestamp: i64) -> Fou
     let offset = offset.map_err(|error| KafkaError::of_read(&error))?;
     match timestamp {
         MAX_TIMESTAMP => with_max_timestamp(client, &topic, partition, offset).await,
-        // Without tiered storage, a partition has no such offset.
+        // Only `DescribeArchive` reports the offsets of the archive.
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok((NONE, NONE)),
         _ => Ok((offset.get() as i64, NONE)),
     }

@@ -193,7 +193,7 @@ mod tests {
             ("retention.hours", Operation::Reset),
             ("retention.ms", Operation::Append("1".to_owned())),
             ("segment.bytes", Operation::Set("large".to_owned())),
-            ("remote.storage.enable", Operation::Set("TRUE".to_owned())),
+            ("remote.storage.enable", Operation::Set("yes".to_owned())),
         ] {
             assert!(changes(name, operation).unwrap_err().contains(name));
         }

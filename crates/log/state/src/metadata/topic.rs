@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_config::{KafkaSetting, TopicConfig, TopicConfigError};
+use flotilla_config::{KafkaSetting, LocalRetention, TopicConfig, TopicConfigError};
 use flotilla_types::{
     NodeId, PartitionIndex, Principal, RaftGroupId, Timestamp, TopicId, TopicName,
 };
@@ -22,7 +22,7 @@ pub struct Topic {
     pub config: TopicConfig,
     /// The keys of `config` that were set to their default value, instead of being left out.
     pub explicit_defaults: BTreeSet<String>,
-    /// The values of [`KafkaSetting`] by their stored keys.
+    /// The values of [`KafkaSetting`] by their stored keys. They include the [`LocalRetention`].
     pub kafka_settings: BTreeMap<String, String>,
     pub replication_factor: u32,
     /// Whether a user has chosen the replication factor, so that it does not grow with the cluster. This is recorded from
@@ -77,6 +77,11 @@ impl Topic {
             .expect("invariant: a topic has at most SCHEMA_VERSIONS_MAX schemas")
     }
 
+    /// How much of each partition stays on disk. `None` if the topic is not tiered.
+    pub fn local_retention(&self) -> Option<LocalRetention> {
+        LocalRetention::of(&self.kafka_settings)
+    }
+
     /// The keys of `config` that were set and not reset since.
     pub fn explicit_keys(&self) -> impl Iterator<Item = &'static str> {
         let defaults = TopicConfig::default().entries();
@@ -98,7 +103,8 @@ impl Topic {
         let defaults = TopicConfig::default().entries();
         let mut config = self.config;
         let is_kafkas = |key: &str| {
-            level >= Self::KAFKA_SETTINGS_LEVEL && key.starts_with(KafkaSetting::PREFIX)
+            level >= Self::KAFKA_SETTINGS_LEVEL
+                && (key.starts_with(KafkaSetting::PREFIX) || LocalRetention::is_key(key))
         };
         for key in unset.iter().filter(|key| !is_kafkas(key)) {
             let default = defaults.iter().find(|(name, _)| name == key);
@@ -111,6 +117,9 @@ impl Topic {
         }
         let config = config.verify()?;
         let kafka_settings = self.kafka_settings_after(set, unset)?;
+        if LocalRetention::of(&kafka_settings).is_some() {
+            self.check_tiering(&config)?;
+        }
         let is_explicit = |key: &&str| {
             let stays =
                 self.explicit_defaults.contains(*key) && !unset.iter().any(|one| one == key);
@@ -128,6 +137,25 @@ impl Topic {
         Ok(is_changed)
     }
 
+    fn check_tiering(&self, config: &TopicConfig) -> Result<(), TopicConfigError> {
+        if self.is_internal {
+            return Err(TopicConfigError::Value {
+                key: "tiered storage",
+                value: "on".to_owned(),
+                expected: "no local retention, because the cluster needs all records of its internal topics on disk",
+            });
+        }
+        if config.cleanup_policy.compacts() {
+            return Err(TopicConfigError::Value {
+                key: "cleanup_policy",
+                value: config.cleanup_policy.as_str().to_owned(),
+                expected: "delete, because a topic cannot be both compacted and tiered (local_retention_ms, \
+                           local_retention_bytes or Kafka's remote.storage.enable)",
+            });
+        }
+        Ok(())
+    }
+
     /// The values were validated before they were proposed. A change of a counterpart removes Kafka's form of its value.
     fn kafka_settings_after(
         &self,
@@ -143,6 +171,7 @@ impl Topic {
             .iter()
             .filter(|(key, _)| key.starts_with(KafkaSetting::PREFIX));
         settings.extend(added.cloned());
+        LocalRetention::change(&mut settings, set, unset)?;
         let sizes = settings.iter().map(|(key, value)| key.len() + value.len());
         let bytes: usize = sizes.sum();
         if bytes > TOPIC_KAFKA_SETTINGS_BYTES_MAX {
@@ -221,4 +250,76 @@ impl Partition {
 pub(super) fn is_same_set(left: &[NodeId], right: &[NodeId]) -> bool {
     let set = |nodes: &[NodeId]| nodes.iter().copied().collect::<BTreeSet<_>>();
     left.len() == right.len() && set(left) == set(right)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIERED: (&str, &str) = ("local_retention_ms", "0");
+    const COMPACTED: (&str, &str) = ("cleanup_policy", "compact,delete");
+
+    fn orders() -> Topic {
+        Topic {
+            id: TopicId::new(1),
+            name: TopicName::parse("orders").unwrap(),
+            config: TopicConfig::default(),
+            explicit_defaults: BTreeSet::new(),
+            kafka_settings: BTreeMap::new(),
+            replication_factor: 1,
+            is_factor_chosen: false,
+            partitions: Vec::new(),
+            schemas: Vec::new(),
+            is_internal: false,
+            creator: None,
+        }
+    }
+
+    fn set(topic: &mut Topic, (key, value): (&str, &str)) -> Result<bool, TopicConfigError> {
+        topic.configure(
+            &[(key.to_owned(), value.to_owned())],
+            &[],
+            FormatLevel::CURRENT,
+        )
+    }
+
+    #[test]
+    fn tiering_and_compaction_exclude_each_other() {
+        let kafkas = ("kafka.remote.storage.enable", "true");
+        for (first, second) in [
+            (TIERED, COMPACTED),
+            (COMPACTED, TIERED),
+            (COMPACTED, kafkas),
+        ] {
+            let mut topic = orders();
+            assert_eq!(set(&mut topic, first), Ok(true));
+            let before = topic.clone();
+            assert!(set(&mut topic, second).is_err());
+            assert_eq!(topic, before);
+        }
+    }
+
+    #[test]
+    fn kafkas_switch_turns_tiering_off() {
+        let mut topic = orders();
+        set(&mut topic, TIERED).unwrap();
+        assert_eq!(topic.local_retention().unwrap().ms, Some(0));
+        set(&mut topic, ("kafka.remote.storage.enable", "false")).unwrap();
+        assert_eq!(topic.local_retention(), None);
+    }
+
+    #[test]
+    fn tiering_is_refused_for_internal_topics_and_at_level_1() {
+        let mut internal = Topic {
+            is_internal: true,
+            ..orders()
+        };
+        assert!(set(&mut internal, TIERED).is_err());
+        let tiered = [(TIERED.0.to_owned(), TIERED.1.to_owned())];
+        assert!(
+            orders()
+                .configure(&tiered, &[], FormatLevel::new(1))
+                .is_err()
+        );
+    }
 }

@@ -244,6 +244,7 @@ mod tests {
     fn exported() -> ExportedManifest {
         let topic = |name: &str| TopicSpec::new(TopicName::parse(name).unwrap());
         let config = [
+            ("local_retention_ms", "-1"),
             ("retention_ms", "-1"),
             ("visibility", "public"),
             ("protected", "true"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_config::{TopicConfig, TopicProfile};
+use flotilla_config::{LocalRetention, TopicConfig, TopicProfile};
 
 use super::diagnostics::{Diagnostics, Position};
 use super::node::{Key, Node};
@@ -16,8 +16,8 @@ const CONFIG: &str = "config";
 const BYTES: &str = "_bytes";
 /// Suffix of keys with a value in milliseconds. Without the suffix, the same key accepts durations such as `7d`.
 const MILLIS: &str = "_ms";
-/// The duration that can be unlimited.
-const RETENTION: &str = "retention";
+/// The durations that can be unlimited.
+const RETENTIONS: [&str; 2] = ["retention", "local_retention"];
 /// An unlimited duration.
 const FOREVER: &str = "forever";
 
@@ -85,13 +85,18 @@ impl Settings {
     pub(super) fn to_config(&self) -> BTreeMap<String, String> {
         let mut config = TopicConfig::default();
         let defaults = config.entries();
-        for (key, value) in &self.values {
+        // Local retention has no default: any value makes the topic tiered.
+        let values = self.values.clone().into_iter();
+        let (local, others): (Vec<_>, Vec<_>) =
+            values.partition(|(key, _)| LocalRetention::is_key(key));
+        for (key, value) in &others {
             let set = config.set(key, value);
             set.expect("invariant: every value was tried out when it was read");
         }
         let entries = config.entries().into_iter();
         entries
             .filter(|entry| !defaults.contains(entry))
+            .chain(local)
             .map(|(key, value)| (key.to_owned(), value))
             .collect()
     }
@@ -105,12 +110,13 @@ struct Spelling {
 
 /// All configuration keys. Keys in milliseconds are also accepted without their unit.
 fn spellings() -> Vec<Spelling> {
-    let exact = TopicConfig::KEYS.map(|key| Spelling { name: key, key });
-    let durations = TopicConfig::KEYS.iter().filter_map(|key| {
+    let keys = TopicConfig::KEYS.into_iter().chain(LocalRetention::KEYS);
+    let exact = keys.clone().map(|key| Spelling { name: key, key });
+    let durations = keys.filter_map(|key| {
         let name = key.strip_suffix(MILLIS)?;
         Some(Spelling { name, key })
     });
-    exact.into_iter().chain(durations).collect()
+    exact.chain(durations).collect()
 }
 
 impl Spelling {
@@ -135,8 +141,13 @@ impl Spelling {
                 return None;
             }
         };
-        match TopicConfig::default().set(self.key, &value) {
-            Ok(()) => Some(value),
+        let checked = if LocalRetention::is_key(self.key) {
+            LocalRetention::parse_value(self.key, &value)
+        } else {
+            TopicConfig::default().set(self.key, &value).map(|()| value)
+        };
+        match checked {
+            Ok(value) => Some(value),
             Err(error) => {
                 diagnostics.add(node.position, error);
                 None
@@ -150,7 +161,7 @@ impl Spelling {
                 FOREVER => Ok("-1".to_owned()),
                 time => match parse_duration(time) {
                     Ok(time) => Ok(time.as_millis().to_string()),
-                    Err(expected) if self.name == RETENTION => {
+                    Err(expected) if RETENTIONS.contains(&self.name) => {
                         Err(format!("{expected}, or {FOREVER}"))
                     }
                     Err(expected) => Err(expected),
@@ -223,6 +234,22 @@ mod tests {
             config("config: {deduplication_window: 1h}"),
             pairs([("deduplication_window_ms", "3600000")])
         );
+    }
+
+    #[test]
+    fn local_retention_is_sent_even_without_a_limit() {
+        assert_eq!(
+            config("local_retention: 1h\nlocal_retention_bytes: 1KiB"),
+            pairs([
+                ("local_retention_bytes", "1024"),
+                ("local_retention_ms", "3600000")
+            ])
+        );
+        assert_eq!(
+            config("local_retention: forever"),
+            pairs([("local_retention_ms", "-1")])
+        );
+        assert!(read("local_retention_ms: -2").is_err());
     }
 
     #[test]
