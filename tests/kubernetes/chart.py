@@ -57,6 +57,7 @@ def check_manifests() -> None:
     run("helm", "lint", "--strict", CHART)
     values = (
         "zones.enabled=true,monitoring.podMonitor=true,monitoring.rules=true,monitoring.dashboards=true,"
+        "archive.url=s3://backups/shop,archive.secretName=bucket,"
         "kafka.external.enabled=true,kafka.external.type=NodePort,kafka.external.host=kafka.example.com"
     )
     rendered = run("helm", "template", "flotilla", CHART, "--set", values)
@@ -64,6 +65,8 @@ def check_manifests() -> None:
         "topologyKey: topology.kubernetes.io/zone",
         "requiredDuringSchedulingIgnoredDuringExecution",
         "nodePort: 30903",
+        "--set=archive.url=s3://backups/shop",
+        'secretRef: {name: "bucket"}',
         "kind: PodMonitor",
         "alert: FlotillaNodeDown",
         "flotilla-cluster.json",
@@ -76,6 +79,7 @@ def check_manifests() -> None:
     for value, reason in (
         ("replicas=2", "minimum"),
         ("replica=5", "not allowed"),
+        ("archive.secretName=bucket", "needs archive.url"),
         ("kafka.external.enabled=true", "kafka.external.host is empty"),
         (r"settings.node\.id=7", "the chart sets node.id"),
         (r"settings.auth\.enabled=true", "needs auth.secretName"),

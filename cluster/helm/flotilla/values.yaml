@@ -50,6 +50,12 @@ secrets:
   # Secret whose entries subscriptions and connectors can use as file:NAME.
   filesSecretName: ""
 
+archive:
+  # Bucket for continuous backup and tiered storage, as in s3://BUCKET/PREFIX?region=REGION.
+  url: ""
+  # Secret with the entries AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  secretName: ""
+
 kafka:
   # Port 9092, for clients in Kubernetes.
   enabled: true
@@ -85,6 +91,8 @@ clusterDomain: cluster.local
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+# An existing ServiceAccount for the nodes, for example with a role for the archive.
+serviceAccountName: ""
 podAnnotations: {}
 extraEnv: []
 extraVolumes: []

@@ -154,6 +154,9 @@ kafka: 9092
 {{- if .Values.secrets.filesSecretName }}
 {{- $_ := set $all "secrets.directory" "/etc/flotilla/secrets" }}
 {{- end }}
+{{- with (.Values.archive).url }}
+{{- $_ := set $all "archive.url" . }}
+{{- end }}
 {{- range $key, $value := .Values.settings }}
 {{- /* YAML reads on and off as booleans, and Helm prints large numbers with an exponent. */}}
 {{- if kindIs "bool" $value }}

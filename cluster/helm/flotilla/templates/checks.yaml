@@ -21,6 +21,9 @@
 {{- if and (eq (get $settings "auth.enabled") "on") (not .Values.auth.secretName) }}
 {{- fail "auth.enabled needs auth.secretName, because the probes use its key" }}
 {{- end }}
+{{- if and (.Values.archive).secretName (not (get $settings "archive.url")) }}
+{{- fail "archive.secretName needs archive.url" }}
+{{- end }}
 {{- range $key, $_ := .Values.settings }}
 {{- if regexMatch "^(cluster\\.|advertise\\.|node\\.(id|data_dir)$|listen\\.(host|client|peer|http|text|kafka|kafka_external)$)" $key }}
 {{- fail (printf "the chart sets %s itself: remove it from settings" $key) }}

@@ -19,6 +19,9 @@ spec:
       annotations: {{ merge (dict "checksum/scripts" (.Files.Get "files/node.sh" | sha256sum)) .Values.podAnnotations | toJson }}
     spec:
       {{- include "flotilla.pod" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 60 }}
       affinity:
         podAntiAffinity:
@@ -67,6 +70,9 @@ spec:
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}
+          {{- with (.Values.archive).secretName }}
+          envFrom: [{secretRef: {name: {{ . | quote }}}}]
+          {{- end }}
           ports:
             - {name: peer, containerPort: 7401}
             {{- range $port, $number := include "flotilla.ports" . | fromYaml }}

@@ -175,6 +175,10 @@ pub(crate) struct DevArgs {
     /// Enable TLS, with certificates of a certificate authority in the data directory
     #[arg(long)]
     pub(crate) tls: bool,
+    /// Enable continuous backup and tiered storage, with this bucket or directory [default: the directory
+    /// `archive` in the data directory]
+    #[arg(long, value_name = "URL")]
+    pub(crate) archive: Option<Option<String>>,
     /// Restart a node when its process ends
     #[arg(long)]
     pub(crate) restart: bool,

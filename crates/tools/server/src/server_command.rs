@@ -31,6 +31,9 @@ pub(crate) fn run(args: &ServerArgs, format: OutputFormat) -> ServerExit {
         });
     }
     if args.check_config {
+        if let Err(error) = loaded.config.archive.open() {
+            return complain(NodeError::from(error), format);
+        }
         return print(&checked(&loaded.warnings, format));
     }
     start_logs(&loaded.config.log);
@@ -136,8 +139,8 @@ fn checked(warnings: &[String], format: OutputFormat) -> String {
     }
 }
 
-pub(crate) fn complain(error: ConfigError, format: OutputFormat) -> ServerExit {
-    let message = format!("{:#}", anyhow::Error::new(error));
+pub(crate) fn complain(error: impl Into<anyhow::Error>, format: OutputFormat) -> ServerExit {
+    let message = format!("{:#}", error.into());
     match format {
         OutputFormat::Table => note(&format!("error: {message}")),
         OutputFormat::Json => {

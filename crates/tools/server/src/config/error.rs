@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use flotilla_broker::ArchiveError;
 use flotilla_cli::notation::ExpansionError;
 use flotilla_encoding::{NotText, without_credentials};
 use flotilla_secrets::SecretKeysError;
@@ -94,6 +95,12 @@ pub(crate) enum ConfigError {
         smaller_value: u64,
         larger: &'static str,
         larger_value: u64,
+    },
+    #[error("{key} is invalid")]
+    Archive {
+        key: &'static str,
+        #[source]
+        source: ArchiveError,
     },
     #[error("{key} {detail}")]
     Unfit { key: &'static str, detail: String },

@@ -456,7 +456,7 @@ impl WrittenNode {
 /// The default of `listen.peer`.
 const PEER_PORT: u16 = 7_401;
 
-fn is_off(text: &str) -> bool {
+pub(super) fn is_off(text: &str) -> bool {
     text.eq_ignore_ascii_case("off")
 }
 

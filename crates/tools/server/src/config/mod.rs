@@ -15,6 +15,7 @@
 //! directory.
 
 mod address;
+mod archive;
 mod auth;
 mod broker_limits;
 mod checked;

@@ -17,6 +17,7 @@ use flotilla_text::TextConfig;
 use flotilla_types::{ClusterId, NodeAddresses, NodeId};
 
 use super::address::{HostPort, PartialAddress};
+use super::archive::ArchiveSettings;
 use super::auth::{WrittenAuth, read_key};
 use super::broker_limits::BrokerLimits;
 use super::checked::Checked;
@@ -54,6 +55,7 @@ pub(crate) struct ServerConfig {
     pub(crate) memory: MemoryConfig,
     pub(crate) stop: StopConfig,
     pub(crate) storage: StorageConfig,
+    pub(crate) archive: ArchiveSettings,
     pub(crate) raft: RaftConfig,
     pub(crate) broker: BrokerLimits,
     pub(crate) connections: ConnectionLimits,
@@ -145,7 +147,7 @@ impl ServerConfig {
         // `--check-config` must report invalid certificates.
         tls.load(node)?;
         let name = checked.get(&settings::CLUSTER_NAME);
-        let secrets_key_file = checked.get(&settings::SECRETS_KEY_FILE);
+        let key_file = checked.get(&settings::SECRETS_KEY_FILE);
         Ok(Self {
             node,
             zone: checked.get(&settings::NODE_ZONE),
@@ -164,6 +166,7 @@ impl ServerConfig {
             runtime: RuntimeConfig::resolve(checked),
             stop: StopConfig::resolve(checked),
             storage: storage(checked, &memory)?,
+            archive: ArchiveSettings::resolve(checked)?,
             raft: raft(checked)?,
             broker: BrokerLimits::resolve(checked, &memory),
             connections: ConnectionLimits::resolve(checked, &memory),
@@ -176,10 +179,7 @@ impl ServerConfig {
             secrets_directory: checked
                 .optional(&settings::SECRETS_DIRECTORY)
                 .unwrap_or_else(|| checked.get(&settings::NODE_DATA_DIR).join("secrets")),
-            secret_keys: secrets_key_file
-                .as_deref()
-                .map(SecretKeys::load)
-                .transpose()?,
+            secret_keys: key_file.as_deref().map(SecretKeys::load).transpose()?,
             outbound_networks: checked.get(&settings::OUTBOUND_ALLOWED_NETWORKS),
             outbound_proxy: super::outbound::proxy(checked)?,
             publish_limit: duration(checked, &settings::GATEWAY_PUBLISH_LIMIT_MS),

@@ -100,3 +100,38 @@ impl dyn AnySetting {
 pub(crate) fn variable(key: &str) -> String {
     format!("FLOTILLA_{}", key.replace('.', "_").to_ascii_uppercase())
 }
+
+/// Defines the settings and the list of them.
+///
+/// A setting is printed with its given value, or else its default. If the value in effect depends on other settings or on
+/// the machine, `resolved` says where it is in the resolved configuration.
+macro_rules! settings {
+    ($(
+        $name:ident: $kind:ty = $value:expr, $key:literal, default $default:expr,
+        $(resolved |$config:ident| $resolved:expr,)? $doc:literal;
+    )*) => {
+        $(
+            #[doc = $doc]
+            pub(crate) static $name: Setting<$kind> = Setting {
+                key: $key,
+                kind: $value,
+                default: $default,
+                in_effect: in_effect!($name $(, $config, $resolved)?),
+                doc: $doc,
+            };
+        )*
+
+        pub(crate) static ALL: &[&dyn AnySetting] = &[$(&$name),*];
+    };
+}
+
+macro_rules! in_effect {
+    ($name:ident) => {
+        |checked, _| checked.get(&$name).to_toml()
+    };
+    ($name:ident, $config:ident, $resolved:expr) => {
+        |_, $config| $resolved.to_toml()
+    };
+}
+
+pub(super) use {in_effect, settings};

@@ -11,7 +11,7 @@ use super::kind::{
     NODE_ID as NODE_ID_KIND, NetworksOrOff, Nodes, Number, NumberOrOff, OriginsOrOff, Switch, Text,
     UrlOrOff, ZoneOrOff,
 };
-use super::setting::{AnySetting, Setting, variable};
+use super::setting::{AnySetting, Setting, in_effect, settings, variable};
 use super::to_toml::ToToml;
 use crate::limits::GRPC_HANDSHAKE_TIMEOUT_MS;
 
@@ -60,39 +60,6 @@ pub(crate) fn find_by_variable(name: &str) -> Option<&'static dyn AnySetting> {
             .copied()
             .find(|setting| setting.variable() == name),
     }
-}
-
-/// Defines the settings and the list of them.
-///
-/// A setting is printed with its given value, or else its default. If the value in effect depends on other settings or on
-/// the machine, `resolved` says where it is in the resolved configuration.
-macro_rules! settings {
-    ($(
-        $name:ident: $kind:ty = $value:expr, $key:literal, default $default:expr,
-        $(resolved |$config:ident| $resolved:expr,)? $doc:literal;
-    )*) => {
-        $(
-            #[doc = $doc]
-            pub(crate) static $name: Setting<$kind> = Setting {
-                key: $key,
-                kind: $value,
-                default: $default,
-                in_effect: in_effect!($name $(, $config, $resolved)?),
-                doc: $doc,
-            };
-        )*
-
-        pub(crate) static ALL: &[&dyn AnySetting] = &[$(&$name),*];
-    };
-}
-
-macro_rules! in_effect {
-    ($name:ident) => {
-        |checked, _| checked.get(&$name).to_toml()
-    };
-    ($name:ident, $config:ident, $resolved:expr) => {
-        |_, $config| $resolved.to_toml()
-    };
 }
 
 settings! {
@@ -445,6 +412,19 @@ settings! {
          written by `openssl rand -base64 32`. It must be the same on all nodes. To replace the key, add a new one as the \
          first line. Without it, subscriptions and connectors can only refer to secrets in files and environment \
          variables.";
+
+    ARCHIVE_URL: Text = Text { what: "an s3 or file URL, a path, or \"off\"" }, "archive.url", default Some(&"off"),
+        "Bucket or directory for continuous backup and tiered storage: `s3://BUCKET/PREFIX?endpoint=URL&region=REGION`, \
+         `file:///DIRECTORY` or a path. All nodes of a cluster must reach the same one, and each cluster needs its own.";
+    ARCHIVE_CREDENTIALS: Text = Text { what: "environment, file:PATH, platform or none" }, "archive.credentials",
+        default Some(&"environment"),
+        "Source of the credentials for the bucket. `environment` reads AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and \
+         AWS_SESSION_TOKEN. A file has the same as lines of NAME=VALUE. `platform` uses the role of the instance or pod.";
+    ARCHIVE_INTERVAL_MS: Number = Number::milliseconds(100, HOUR_MS), "archive.interval_ms", default Some(&"5000"),
+        "Time between two recovery points. A shorter time loses fewer records if all disks are lost, and needs more requests.";
+    ARCHIVE_RETENTION_MS: Number = Number::milliseconds(1_000, i64::MAX.unsigned_abs()), "archive.retention_ms",
+        default Some(&"86400000"),
+        "Time for which recovery points are kept. A restore can go back this far.";
 
     KAFKA_CREATE_TOPICS: Switch = Switch, "kafka.create_topics", default Some(&"on"),
         "Whether a topic is created when a Kafka client asks for it, unless the client turns this off.";

@@ -109,7 +109,11 @@ fn expand(
             if is_in_file {
                 *text = expand_variables(text, variables)?;
             }
-            if name.ends_with("_file") || name.ends_with("_dir") || name.ends_with("directory") {
+            if name.ends_with("_file")
+                || name.ends_with("_dir")
+                || name.ends_with("directory")
+                || name == "archive.url"
+            {
                 *text = expand_home(text, variables)?;
             }
         }

@@ -17,7 +17,9 @@ use toml::{Table, Value};
 use super::cluster::DevError;
 use super::say;
 use crate::args::DevArgs;
-use crate::config::settings::{AUTH_ENABLED, LISTEN_CONNECT, LISTEN_KAFKA, LISTEN_KAFKA_EXTERNAL};
+use crate::config::settings::{
+    ARCHIVE_URL, AUTH_ENABLED, LISTEN_CONNECT, LISTEN_KAFKA, LISTEN_KAFKA_EXTERNAL,
+};
 
 const HOST: &str = "127.0.0.1";
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(90 * 86_400);
@@ -89,10 +91,27 @@ impl Plan {
         };
         plan.refuse_other_size()?;
         plan.find_kafka_ports();
+        if let Some(given) = &args.archive {
+            let url = plan.archive_url(given.as_deref())?;
+            plan.settings.push((ARCHIVE_URL.key.to_owned(), url));
+        }
         if args.tls {
             plan.certify()?;
         }
         Ok(plan)
+    }
+
+    /// A path becomes absolute, so that the settings files work from any directory.
+    fn archive_url(&self, given: Option<&str>) -> Result<String, DevError> {
+        let path = match given {
+            Some(url) if url.contains("://") || url == "off" => return Ok(url.to_owned()),
+            Some(path) => PathBuf::from(path),
+            None => self.directory.join("archive"),
+        };
+        match make_directory(&path) {
+            Ok(path) => Ok(path.display().to_string()),
+            Err(source) => Err(DevError::File { file: path, source }),
+        }
     }
 
     /// Other programs use ports 8083 and 9092 too, above all Kafka itself. The cluster works without these interfaces.
@@ -436,6 +455,21 @@ mod tests {
         assert_eq!(ports(&more)[0], Some(port));
         let off = [&more[..], &["--set", "listen.connect=off"]].concat();
         assert_eq!(ports(&off), [None, None]);
+    }
+
+    #[test]
+    fn all_nodes_share_one_archive() {
+        let directory = tempfile::tempdir().unwrap();
+        let default = directory.path().canonicalize().unwrap().join("archive");
+        for (more, url) in [
+            (&["--archive"][..], default.to_str().unwrap()),
+            (&["--archive", "s3://bucket/dev"], "s3://bucket/dev"),
+        ] {
+            let plan = plan(directory.path(), more).unwrap();
+            for node in &plan.nodes {
+                assert_eq!(plan.settings_of(node)["archive"]["url"].as_str(), Some(url));
+            }
+        }
     }
 
     #[test]

@@ -60,6 +60,8 @@ pub(crate) enum NodeError {
     },
     #[error("cannot use the tls settings")]
     Tls(#[from] flotilla_net::TlsError),
+    #[error("cannot use archive.url with archive.credentials")]
+    Archive(#[from] flotilla_broker::ArchiveError),
     #[error("the auth settings are invalid")]
     Auth(#[from] flotilla_broker::IssuersError),
     #[error(transparent)]

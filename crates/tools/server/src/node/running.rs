@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_broker::{
-    Broker, BrokerConfig, BrokerParts, RecordRoom, SystemClock, peer_server, public_server,
+    ArchiveConfig, Broker, BrokerConfig, BrokerParts, RecordRoom, SystemClock, peer_server,
+    public_server,
 };
 use flotilla_net::{Keyring, OutboundClient, Port, PortKind, Security, Source};
 use flotilla_otlp::Tracer;
@@ -62,6 +63,7 @@ impl RunningNode {
     ) -> Result<Self, NodeError> {
         let (client_port, mut peer_port) = (ports.client, ports.peer);
         let outbound = OutboundClient::new(config.outbound_networks.clone())?;
+        let archive = config.archive.open()?;
         status.starting("opening the data directory");
         let (storage, identity) = data_directory::open(config).await?;
         let mut stop = pin!(stop);
@@ -87,7 +89,7 @@ impl RunningNode {
             clock: Arc::new(SystemClock),
         };
         let broker = Broker::start(
-            broker_config(config, outbound.clone(), tracer.clone()),
+            broker_config(config, archive, outbound.clone(), tracer.clone()),
             parts,
             CancellationToken::new(),
         )?;
@@ -266,6 +268,7 @@ pub(super) fn security(keyring: Option<&Arc<Keyring>>, port: PortKind) -> Securi
 
 fn broker_config(
     config: &ServerConfig,
+    archive: Option<ArchiveConfig>,
     outbound: OutboundClient,
     tracer: Option<Tracer>,
 ) -> BrokerConfig {
@@ -283,6 +286,7 @@ fn broker_config(
         transaction_timeout_ms_max: limits.transaction_timeout_ms_max,
         shutdown_limit_ms: u64::try_from(shutdown_limit_ms).unwrap_or(u64::MAX),
         join: join(config),
+        archive,
         outbound: Some(outbound),
         has_audit_log: config.has_audit_log,
         tracer,
