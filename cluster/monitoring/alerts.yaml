@@ -157,6 +157,55 @@ groups:
           summary: 'Clients get {{ $value | humanize }} errors {{ $labels.code }} per second'
           description: 'docs/errors.md explains the code. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#errors'
+      - alert: FlotillaArchiveBehind
+        expr: max by (cluster) (flotilla_node_conditions{kind="archive-behind"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The archive has no recent recovery point'
+          description: 'Newer records have no backup. Run `flotilla archive status`.'
+          runbook_url: 'docs/runbooks.md#archive'
+      - alert: FlotillaArchiveIncomplete
+        expr: max by (cluster) (flotilla_node_conditions{kind="archive-incomplete"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The last recovery point of the archive is incomplete'
+          description: 'A restore would lack some data. Run `flotilla archive status`.'
+          runbook_url: 'docs/runbooks.md#archive'
+      - alert: FlotillaArchiveUnreadable
+        expr: max by (cluster) (flotilla_node_conditions{kind="archive-unreadable"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Records that are only in the archive cannot be read'
+          description: 'Their consumers get errors. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#archive'
+      - alert: FlotillaTieringStopped
+        expr: max by (cluster) (flotilla_node_conditions{kind="tiering-stopped"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Tiered topics keep more than their local retention on disk'
+          description: 'The disks can fill. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#archive'
+      - alert: FlotillaRestoreUnfinished
+        expr: max by (cluster) (flotilla_node_conditions{kind="restore-unfinished"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A restore has not finished for 30 minutes'
+          description: 'If it was interrupted, run `flotilla restore` again, or `flotilla restore --cancel`.'
+          runbook_url: 'docs/runbooks.md#unfinished-restore'
+      - alert: FlotillaArchiveErrors
+        expr: >-
+          sum by (cluster) (rate(flotilla_archive_errors_total[5m])) / sum by (cluster) (rate(flotilla_archive_requests_total[5m])) > 0.1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the requests to the archive fail'
+          description: 'The logs of the nodes have the errors. Run `flotilla archive status`.'
+          runbook_url: 'docs/runbooks.md#archive'
       - alert: FlotillaCertificateRefused
         expr: flotilla_node_conditions{kind="certificate-refused"} > 0
         for: 1m

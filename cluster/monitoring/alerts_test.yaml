@@ -333,6 +333,60 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaServiceErrors"}', value: 1}]
+  - name: ArchiveBehind
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="archive-behind",instance="1"}', values: '1x60'}
+      - {series: 'flotilla_node_conditions{kind="archive-behind",instance="2"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaArchiveBehind"}', value: 1}]
+  - name: ArchiveIncomplete
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="archive-incomplete",instance="1"}', values: '1x60'}
+      - {series: 'flotilla_node_conditions{kind="archive-incomplete",instance="2"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaArchiveIncomplete"}', value: 1}]
+  - name: ArchiveUnreadable
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="archive-unreadable",instance="1"}', values: '1x60'}
+      - {series: 'flotilla_node_conditions{kind="archive-unreadable",instance="2"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaArchiveUnreadable"}', value: 1}]
+  - name: TieringStopped
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="tiering-stopped",instance="1"}', values: '1x60'}
+      - {series: 'flotilla_node_conditions{kind="tiering-stopped",instance="2"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaTieringStopped"}', value: 1}]
+  - name: RestoreUnfinished
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="restore-unfinished",instance="1"}', values: '1x60'}
+      - {series: 'flotilla_node_conditions{kind="restore-unfinished",instance="2"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaRestoreUnfinished"}', value: 1}]
+  - name: ArchiveErrors
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_archive_errors_total', values: '0+30x60'}
+      - {series: 'flotilla_archive_requests_total', values: '0+60x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaArchiveErrors"}', value: 1}]
   - name: a restart fires nothing
     interval: 1m
     input_series:
@@ -344,6 +398,7 @@ tests:
       - {series: 'flotilla_cluster_survey_failed', values: '0x60'}
       - {series: 'flotilla_cluster_partitions', values: '12x60'}
       - {series: 'flotilla_cluster_leader_changes_total', values: '0x38 24x21'}
+      - {series: 'flotilla_node_conditions{kind="archive-behind"}', values: '0x37 1 1 1 0x20'}
       - {series: 'flotilla_cluster_under_replicated_partitions', values: '0x37 12 12 12 0x20'}
       - {series: 'flotilla_cluster_leaderless_partitions', values: '0x60'}
       - {series: 'flotilla_storage_disk_free_bytes', values: '60x60'}

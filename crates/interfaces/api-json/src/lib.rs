@@ -12,6 +12,7 @@
 //!   differs, a constructor `for_cli` says how.
 
 mod access;
+mod archive;
 mod cluster;
 mod connector_offsets;
 mod connectors;
@@ -27,6 +28,7 @@ mod transactions;
 mod verifications;
 
 pub use access::{AccessAnswerBody, AccessPreviewBody, ChangedRulesBody, KeysBody};
+pub use archive::ArchiveBody;
 pub use cluster::{ClusterFindingBody, ReplicaBody, StopCheckBody};
 pub use connector_offsets::{OffsetsBody, read_offsets};
 pub use connectors::{ConnectorBody, DiagnosisBody, connector_phase, finding_level};

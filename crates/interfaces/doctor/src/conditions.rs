@@ -15,6 +15,36 @@ struct Kind {
 
 const KINDS: &[Kind] = &[
     Kind {
+        code: "archive-behind",
+        severity: Severity::Critical,
+        advice: "make the bucket reachable and writable, because newer records have no backup: see \"Archive\" in the runbooks",
+        command: "flotilla archive status",
+    },
+    Kind {
+        code: "archive-incomplete",
+        severity: Severity::Warning,
+        advice: "repair what the archive cannot copy, and the next recovery point includes it: see \"Archive\" in the runbooks",
+        command: "flotilla archive status",
+    },
+    Kind {
+        code: "archive-unreadable",
+        severity: Severity::Critical,
+        advice: "make the bucket reachable, or put the missing or damaged object back: see \"Archive\" in the runbooks",
+        command: "flotilla archive status",
+    },
+    Kind {
+        code: "tiering-stopped",
+        severity: Severity::Warning,
+        advice: "remove the cause before the disks fill, because records stay local until they are archived: see \"Archive\" in the runbooks",
+        command: "flotilla archive status",
+    },
+    Kind {
+        code: "restore-unfinished",
+        severity: Severity::Warning,
+        advice: "wait if the restore still runs; otherwise run the same `flotilla restore` again, or `flotilla restore --cancel`",
+        command: "",
+    },
+    Kind {
         code: "certificate-refused",
         severity: Severity::Warning,
         advice: "correct the files before the node restarts, and let it read them",

@@ -1,4 +1,4 @@
-//! What a recent recovery from a lost majority may have lost, and which positions it has moved back.
+//! What a recent recovery from a lost majority, or a restore, may have lost, and which positions it has moved back.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -38,12 +38,8 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, recoverie
 }
 
 fn examine_losses(findings: &mut Findings, severity: Severity, recovery: &Recovery, age: Duration) {
-    let lost_nodes = listed(recovery.lost_nodes.iter().map(ToString::to_string));
-    let mut problem = vec![format!(
-        "the cluster was recovered from a lost majority {} ago, without nodes {}",
-        roughly(age),
-        lost_nodes.as_deref().unwrap_or("that were lost")
-    )];
+    let (event, advice) = event_and_advice(recovery, age);
+    let mut problem = vec![event];
     let partitions = |loss| {
         let mut all: Vec<_> = recovery
             .partitions
@@ -68,11 +64,28 @@ fn examine_losses(findings: &mut Findings, severity: Severity, recovery: &Recove
     }
     findings
         .add(severity, "recovered", problem.join("; "))
-        .remedy(
-            "publish lost records again, repeat the last changes of topics, keys and access rules, and add nodes, \
-             as docs/runbooks.md#lost-majority describes",
-            "",
+        .remedy(advice, "");
+}
+
+/// A restore of the whole cluster is a recovery without survivors.
+fn event_and_advice(recovery: &Recovery, age: Duration) -> (String, &'static str) {
+    let age = roughly(age);
+    if recovery.survivors.is_empty() {
+        return (
+            format!("the cluster was restored from a backup or an archive {age} ago"),
+            "publish the records since the recovery point again, repeat later changes of topics, keys and access rules, \
+             and resume subscriptions and connectors, as docs/backup.md describes",
         );
+    }
+    let lost_nodes = listed(recovery.lost_nodes.iter().map(ToString::to_string));
+    (
+        format!(
+            "the cluster was recovered from a lost majority {age} ago, without nodes {}",
+            lost_nodes.as_deref().unwrap_or("that were lost")
+        ),
+        "publish lost records again, repeat the last changes of topics, keys and access rules, and add nodes, \
+         as docs/runbooks.md#lost-majority describes",
+    )
 }
 
 fn examine_positions(

@@ -6,6 +6,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 
 use crate::access::{self, AclCommand, AuthCommand, KeyCommand};
+use crate::archive::{self, ArchiveCommand};
 use crate::bench::{self, BenchCommand};
 use crate::certificates::{self, CertificateCommand};
 use crate::cluster::{self, ClusterCommand};
@@ -91,12 +92,15 @@ pub enum ClientCommand {
     /// Write the state, the settings and the metrics of the cluster to one file, without records and secrets
     #[command(after_help = Exit::HELP)]
     SupportBundle(BundleArgs),
-    /// Copy topics with their records, schemas and groups, the access rules and the quotas to a directory, while the cluster works
+    /// Save everything in the cluster to a directory or bucket; a second run adds what is new
     #[command(after_help = Exit::HELP)]
     Backup(backup::BackupArgs),
-    /// Create the topics of a backup; their records get new offsets from 0, and groups continue with the same record
+    /// Restore a cluster or some topics from a backup or an archive, with the same offsets
     #[command(after_help = Exit::HELP)]
     Restore(backup::RestoreArgs),
+    /// Show the state of the continuous backup
+    #[command(subcommand, after_help = Exit::HELP)]
+    Archive(ArchiveCommand),
     /// Print alert rules, dashboards, and configurations for Prometheus, Docker Compose and systemd
     #[command(subcommand, after_help = Exit::HELP)]
     Generate(GenerateCommand),
@@ -184,6 +188,7 @@ async fn dispatch(
         ClientCommand::SupportBundle(args) => doctor::write_bundle(args, context).boxed(),
         ClientCommand::Backup(args) => backup::save(args, context).boxed(),
         ClientCommand::Restore(args) => backup::restore(args, context).boxed(),
+        ClientCommand::Archive(command) => archive::run(command, context).boxed(),
         ClientCommand::Acl(command) => access::run_acl(command, context).boxed(),
         ClientCommand::Auth(command) => access::run_auth(command, context).boxed(),
         ClientCommand::Key(command) => access::run_keys(command, context).boxed(),

@@ -9,6 +9,7 @@
 //! [`Exit`] code.
 
 mod access;
+mod archive;
 mod backup;
 mod bench;
 mod certificates;

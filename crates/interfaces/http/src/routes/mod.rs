@@ -4,6 +4,7 @@
 //! become the names of its schemas. Bodies that the command line also prints are in `flotilla_api_json`.
 
 mod access;
+mod archive;
 mod cluster;
 mod connectors;
 mod groups;
@@ -156,6 +157,7 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(cluster::examine))
         .routes(routes!(cluster::partitions))
         .routes(routes!(cluster::stop_check::can_stop))
+        .routes(routes!(archive::describe))
         .routes(routes!(quotas::list))
         .routes(routes!(quotas::change, quotas::delete))
         .routes(routes!(quotas::usage))

@@ -166,6 +166,7 @@ const OPERATIONS: &[&str] = &[
     "get /broker/services/{type}",
     "get /v1/access/keys",
     "get /v1/access/rules",
+    "get /v1/archive",
     "get /v1/cluster",
     "get /v1/cluster/moves",
     "get /v1/cluster/nodes/{node}/can-stop",

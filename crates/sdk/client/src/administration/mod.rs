@@ -1,6 +1,7 @@
 //! The calls of [`Admin`], one file for each kind of resource. The public module `admin` exports them.
 
 mod access;
+mod archive;
 mod cluster;
 mod compaction;
 mod connectors;
@@ -33,6 +34,7 @@ use std::time::Duration;
 pub use access::{
     AccessAnswer, AccessQuestion, ChangedRules, KeySummary, TokenExplanation, TokenFinding,
 };
+pub use archive::{ArchiveDescription, ArchiveState, ArchivedPartition};
 pub use cluster::KafkaNode;
 pub(crate) use cluster::Scope;
 pub use cluster::{

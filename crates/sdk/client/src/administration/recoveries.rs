@@ -17,6 +17,7 @@ pub struct Recovery {
     /// From 1. Later recoveries have greater numbers.
     pub number: u32,
     pub recovered_at: Timestamp,
+    /// Empty if the whole cluster was restored from a backup or an archive.
     pub survivors: Vec<NodeId>,
     pub lost_nodes: Vec<NodeId>,
     /// The partitions that existed then and still exist, sorted by topic and index.

@@ -7,11 +7,12 @@ mod render;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_client::admin::ReplicaGoal;
+use flotilla_client::admin::{ArchiveState, ReplicaGoal};
 use flotilla_client::{
     Admin, ClientError, ErrorCode, NewTopic, NodeId, TopicDescription, TopicName,
 };
 use flotilla_config::CleanupPolicy;
+use futures::StreamExt;
 
 use crate::context::Context;
 use crate::error::CommandError;
@@ -25,6 +26,10 @@ pub(crate) use arguments::TopicCommand;
 
 /// Timeout to count the scheduled messages of a topic that is about to be deleted.
 const SCHEDULED_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout to describe the archive. Topics are described without it after that.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_millis(500);
+/// Number of topics whose archive is described concurrently.
+const ARCHIVE_REQUESTS_MAX: usize = 16;
 
 pub(crate) async fn run(command: TopicCommand, context: Context<'_>) -> Result<Exit, CommandError> {
     let Context {
@@ -188,7 +193,10 @@ async fn describe(
         }
         return Err(last);
     }
-    let cluster = admin.describe_visible_partitions().await;
+    let (cluster, archives) = tokio::join!(
+        admin.describe_visible_partitions(),
+        describe_archives(&found, admin)
+    );
     let cluster = cluster.map_err(CommandError::cluster("read the offsets of the partitions"))?;
     let is_compacted = |topic: &TopicDescription| CleanupPolicy::of(&topic.config).compacts();
     let compactions = if found.iter().any(is_compacted) {
@@ -197,7 +205,7 @@ async fn describe(
     } else {
         Vec::new()
     };
-    let logs = Some((&cluster.partitions[..], &compactions[..]));
+    let logs = Some((&cluster.partitions[..], &compactions[..], &archives));
     render::topics(&found, logs, format, output)?;
     for error in &errors {
         output.report(error, format);
@@ -207,6 +215,21 @@ async fn describe(
     } else {
         Exit::Partial
     })
+}
+
+/// Leaves out a topic if the archive is off, or its request fails or takes too long.
+async fn describe_archives(topics: &[TopicDescription], admin: &Admin) -> render::Archives {
+    let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
+    let requests = names.into_iter().map(|name| async move {
+        let archive = admin.describe_archive(Some(&name)).await.ok()?;
+        (archive.state != ArchiveState::Off).then_some((name, archive))
+    });
+    futures::stream::iter(requests)
+        .buffer_unordered(ARCHIVE_REQUESTS_MAX)
+        .take_until(tokio::time::sleep(ARCHIVE_TIMEOUT))
+        .filter_map(std::future::ready)
+        .collect()
+        .await
 }
 
 async fn alter(

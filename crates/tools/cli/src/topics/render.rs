@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_client::admin::CompactionDescription;
+use flotilla_api_json::ArchiveBody;
+use flotilla_client::admin::{ArchiveDescription, CompactionDescription};
 use flotilla_client::{
     NodeId, Offset, PartitionDescription, PartitionIndex, Timestamp, TopicDescription, TopicName,
     TopicPartition, TopicSummary,
 };
+use flotilla_config::LocalRetention;
 use serde::Serialize;
 
-use crate::Output;
 use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash, time_text_in_seconds};
+use crate::{Output, archive};
 
 #[derive(Serialize)]
 struct SummaryJson<'a> {
@@ -28,6 +30,8 @@ struct TopicJson<'a> {
     replication_factor: u32,
     config: &'a BTreeMap<String, String>,
     partitions: Vec<PartitionJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    archive: Option<ArchiveBody>,
 }
 
 #[derive(Serialize)]
@@ -59,8 +63,14 @@ struct CompactionJson {
     removed_bytes: u64,
 }
 
-/// The offsets and sizes from the partition leaders, if they were requested, and those of compacted topics.
-pub(super) type Logs<'a> = Option<(&'a [PartitionDescription], &'a [CompactionDescription])>;
+/// The offsets and sizes from the partition leaders, if they were requested, and those of compaction and of the archive.
+pub(super) type Logs<'a> = Option<(
+    &'a [PartitionDescription],
+    &'a [CompactionDescription],
+    &'a Archives,
+)>;
+
+pub(super) type Archives = BTreeMap<TopicName, ArchiveDescription>;
 
 pub(super) fn summaries(
     topics: &[TopicSummary],
@@ -100,6 +110,10 @@ pub(super) fn topics(
                     output.line("")?;
                 }
                 describe(topic, logs, output)?;
+                if let Some(archive) = archive_of(topic, logs) {
+                    output.line("")?;
+                    archive::print_partitions(archive, output)?;
+                }
             }
             Ok(())
         }
@@ -148,10 +162,10 @@ fn describe(
         topic.partitions.len(),
         topic.replication_factor
     ))?;
-    for (key, value) in &topic.config {
+    for (key, value) in settings(topic) {
         output.line(format_args!("  {key}={value}"))?;
     }
-    let Some((logs, compactions)) = logs else {
+    let Some((logs, compactions, _)) = logs else {
         let mut table = Table::new(["PARTITION", "LEADER", "EPOCH", "REPLICAS"]);
         for partition in &topic.partitions {
             table.row(placement(partition));
@@ -210,6 +224,17 @@ fn describe(
     output.line(table)
 }
 
+/// Without Kafka's form of the local retention, which would repeat it.
+fn settings(topic: &TopicDescription) -> impl Iterator<Item = (&String, &String)> {
+    let is_tiered = LocalRetention::of(&topic.config).is_some();
+    let settings = topic.config.iter();
+    settings.filter(move |(key, _)| !(is_tiered && LocalRetention::is_stored_key(key)))
+}
+
+fn archive_of<'a>(topic: &TopicDescription, logs: Logs<'a>) -> Option<&'a ArchiveDescription> {
+    logs.and_then(|(_, _, archives)| archives.get(&topic.name))
+}
+
 fn placement(partition: &TopicPartition) -> [String; 4] {
     let leader = partition.leader;
     [
@@ -250,6 +275,7 @@ fn topic_json<'a>(topic: &'a TopicDescription, logs: Logs<'_>) -> TopicJson<'a> 
         id: topic.id.get(),
         replication_factor: topic.replication_factor,
         config: &topic.config,
+        archive: archive_of(topic, logs).map(ArchiveBody::from),
         partitions: partitions
             .map(|partition| partition_json(topic, partition, logs))
             .collect(),
@@ -261,7 +287,7 @@ fn partition_json(
     partition: &TopicPartition,
     logs: Logs<'_>,
 ) -> PartitionJson {
-    let log = logs.map(|(logs, compactions)| {
+    let log = logs.map(|(logs, compactions, _)| {
         let log = log_of(topic, partition, logs);
         let mut compactions = compactions.iter();
         let compaction =
@@ -361,9 +387,11 @@ mod tests {
             ended_at: None,
             removed_bytes: 0,
         };
+        let archives = Archives::new();
         let logs = Some((
             std::slice::from_ref(&log),
             std::slice::from_ref(&compaction),
+            &archives,
         ));
         topics(&[orders()], logs, OutputFormat::Table, &mut output).unwrap();
         let printed = captured.data();

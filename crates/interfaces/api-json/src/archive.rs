@@ -1,0 +1,71 @@
+//! The state of the archive.
+
+use flotilla_client::admin::{ArchiveDescription, ArchivedPartition};
+use flotilla_client::{NodeId, Timestamp};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// The bucket or directory to which the cluster continuously copies everything. Only `partitions` is about one topic.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ArchiveBody {
+    /// `off`, `starting`, `current`, `incomplete` or `behind`.
+    state: &'static str,
+    url: Option<String>,
+    /// The node that writes.
+    node: Option<u64>,
+    /// The time of the last recovery point.
+    last_point_at_ms: Option<i64>,
+    last_point_age_ms: Option<u64>,
+    /// The size of the records that the archive has, before compression.
+    archived_bytes: u64,
+    /// An estimate of the size of the records that it lacks.
+    waiting_bytes: u64,
+    /// The requests of the writing node since its start.
+    requests: u64,
+    /// The failed ones among them.
+    errors: u64,
+    problems: Vec<String>,
+    /// Those of the requested topic.
+    partitions: Vec<ArchivedPartitionBody>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct ArchivedPartitionBody {
+    partition: u32,
+    start_offset: u64,
+    /// Exclusive.
+    end_offset: u64,
+    /// Records below this offset are only in the archive.
+    local_start_offset: u64,
+    archived_bytes: u64,
+}
+
+impl From<&ArchiveDescription> for ArchiveBody {
+    fn from(archive: &ArchiveDescription) -> Self {
+        Self {
+            state: archive.state.as_str(),
+            url: archive.url.clone(),
+            node: archive.node.map(NodeId::get),
+            last_point_at_ms: archive.last_point_at.map(Timestamp::as_millis),
+            last_point_age_ms: archive.last_point_age.map(|age| age.as_millis() as u64),
+            archived_bytes: archive.archived_bytes,
+            waiting_bytes: archive.waiting_bytes,
+            requests: archive.requests,
+            errors: archive.errors,
+            problems: archive.problems.clone(),
+            partitions: archive.partitions.iter().map(Into::into).collect(),
+        }
+    }
+}
+
+impl From<&ArchivedPartition> for ArchivedPartitionBody {
+    fn from(archived: &ArchivedPartition) -> Self {
+        Self {
+            partition: archived.partition.get(),
+            start_offset: archived.start.get(),
+            end_offset: archived.end.get(),
+            local_start_offset: archived.local_start.get(),
+            archived_bytes: archived.archived_bytes,
+        }
+    }
+}

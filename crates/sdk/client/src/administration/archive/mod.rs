@@ -1,0 +1,152 @@
+//! The state of the archive: the bucket or directory to which a cluster continuously copies everything.
+
+use std::time::Duration;
+
+use flotilla_protocol::v1;
+use flotilla_protocol::v1::archive_client::ArchiveClient;
+use flotilla_types::{NodeId, Offset, PartitionIndex, Timestamp, TopicName};
+use tonic::{Code, Response};
+
+use super::Admin;
+use crate::ClientError;
+use crate::core::{Repeat, within};
+
+/// The state of the archive. A caller that may not describe the cluster gets only `state`, the last point and `partitions`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ArchiveDescription {
+    pub state: ArchiveState,
+    /// Without credentials.
+    pub url: Option<String>,
+    /// The node that writes: the leader of the metadata.
+    pub node: Option<NodeId>,
+    /// The time of the last recovery point.
+    pub last_point_at: Option<Timestamp>,
+    /// Its age by the clock of the cluster.
+    pub last_point_age: Option<Duration>,
+    /// The size of the records that the archive has, before compression.
+    pub archived_bytes: u64,
+    /// An estimate of the size of the records that it lacks.
+    pub waiting_bytes: u64,
+    /// The requests of the writing node since its start.
+    pub requests: u64,
+    /// The failed ones among them.
+    pub errors: u64,
+    /// Each with its remedy.
+    pub problems: Vec<String>,
+    /// Those of the requested topic.
+    pub partitions: Vec<ArchivedPartition>,
+}
+
+/// Whether the archive has a recent recovery point.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ArchiveState {
+    /// `archive.url` is not set, or the node is of a release without an archive.
+    #[default]
+    Off,
+    /// The writing node has just taken over, and has written no recovery point yet.
+    Starting,
+    /// The last recovery point is recent, and has everything.
+    Current,
+    /// The last recovery point is recent, but lacks what the problems name.
+    Incomplete,
+    /// There is no recent recovery point.
+    Behind,
+    /// A state of a later release.
+    Unknown,
+}
+
+/// The records of one partition in the archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ArchivedPartition {
+    pub partition: PartitionIndex,
+    pub start: Offset,
+    /// Exclusive.
+    pub end: Offset,
+    /// Records below this offset are only in the archive.
+    pub local_start: Offset,
+    pub archived_bytes: u64,
+}
+
+impl Admin {
+    /// The state of the archive, with the partitions of `topic`. Needs `describe` on that topic, or else on the cluster.
+    pub async fn describe_archive(
+        &self,
+        topic: Option<&TopicName>,
+    ) -> Result<ArchiveDescription, ClientError> {
+        let send = |channel, timeout| async move {
+            let topic = topic.map(ToString::to_string);
+            let request = within(timeout, v1::DescribeArchiveRequest { topic });
+            match ArchiveClient::new(channel).describe_archive(request).await {
+                Err(status) if status.code() == Code::Unimplemented => {
+                    Ok(Response::new(v1::DescribeArchiveResponse {
+                        state: v1::ArchiveState::Off.into(),
+                        ..Default::default()
+                    }))
+                }
+                response => response,
+            }
+        };
+        self.core.call(Repeat::Always, send).await.map(read_archive)
+    }
+}
+
+impl ArchiveState {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Off => "off",
+            Self::Starting => "starting",
+            Self::Current => "current",
+            Self::Incomplete => "incomplete",
+            Self::Behind => "behind",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+fn read_archive(response: v1::DescribeArchiveResponse) -> ArchiveDescription {
+    let partitions = response.partitions.iter().map(|one| ArchivedPartition {
+        partition: PartitionIndex::new(one.partition),
+        start: Offset::new(one.start_offset),
+        end: Offset::new(one.end_offset),
+        local_start: Offset::new(one.local_start_offset),
+        archived_bytes: one.archived_bytes,
+    });
+    ArchiveDescription {
+        state: match response.state() {
+            v1::ArchiveState::Off => ArchiveState::Off,
+            v1::ArchiveState::Starting => ArchiveState::Starting,
+            v1::ArchiveState::Current => ArchiveState::Current,
+            v1::ArchiveState::Incomplete => ArchiveState::Incomplete,
+            v1::ArchiveState::Behind => ArchiveState::Behind,
+            v1::ArchiveState::Unspecified => ArchiveState::Unknown,
+        },
+        url: Some(response.url).filter(|url| !url.is_empty()),
+        node: (response.node_id != 0).then(|| NodeId::new(response.node_id)),
+        last_point_at: response.last_point_at_ms.map(Timestamp::from_millis),
+        last_point_age: response.last_point_age_ms.map(Duration::from_millis),
+        archived_bytes: response.archived_bytes,
+        waiting_bytes: response.waiting_bytes,
+        requests: response.requests,
+        errors: response.errors,
+        problems: response.problems,
+        partitions: partitions.collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_state_is_unknown_and_hidden_fields_are_absent() {
+        let archive = read_archive(v1::DescribeArchiveResponse {
+            state: 99,
+            ..Default::default()
+        });
+        assert_eq!(archive.state, ArchiveState::Unknown);
+        assert_eq!((archive.url, archive.node), (None, None));
+    }
+}

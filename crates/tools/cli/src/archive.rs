@@ -1,0 +1,138 @@
+//! `archive status`, and the lines about the archive in `topic describe`.
+
+use clap::Subcommand;
+use flotilla_api_json::ArchiveBody;
+use flotilla_client::admin::{ArchiveDescription, ArchiveState};
+
+use crate::context::Context;
+use crate::error::CommandError;
+use crate::output::{OutputFormat, Table, or_dash, time_text_in_seconds};
+use crate::{Exit, Output};
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum ArchiveCommand {
+    /// Show the last recovery point, the bytes that wait, and problems
+    Status {
+        /// Exit with code 1 unless the state is `current`: the last recovery point is recent and complete
+        #[arg(long)]
+        check: bool,
+    },
+}
+
+pub(crate) async fn run(
+    command: ArchiveCommand,
+    context: Context<'_>,
+) -> Result<Exit, CommandError> {
+    let Context { global, output, .. } = context;
+    let ArchiveCommand::Status { check } = command;
+    let archive = global.admin().await?.describe_archive(None).await;
+    let archive = archive.map_err(CommandError::cluster("describe the archive"))?;
+    match global.output {
+        OutputFormat::Table => print_status(&archive, output)?,
+        OutputFormat::Json => output.json(&ArchiveBody::from(&archive))?,
+    }
+    let has_failed = check && archive.state != ArchiveState::Current;
+    Ok(if has_failed { Exit::Failed } else { Exit::Done })
+}
+
+pub(crate) fn print_partitions(
+    archive: &ArchiveDescription,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    output.line(summary(archive))?;
+    if archive.partitions.is_empty() {
+        return Ok(());
+    }
+    let mut table = Table::new([
+        "PARTITION",
+        "ARCHIVE START",
+        "ARCHIVE END",
+        "LOCAL START",
+        "ARCHIVED BYTES",
+    ]);
+    for archived in &archive.partitions {
+        table.row([
+            archived.partition.to_string(),
+            archived.start.to_string(),
+            archived.end.to_string(),
+            archived.local_start.to_string(),
+            archived.archived_bytes.to_string(),
+        ]);
+    }
+    output.line(table)
+}
+
+fn print_status(archive: &ArchiveDescription, output: &mut Output) -> Result<(), CommandError> {
+    if archive.state == ArchiveState::Off {
+        return output.line("archive: off; to turn it on, set archive.url on all nodes");
+    }
+    output.line(summary(archive))?;
+    let mut table = Table::new([
+        "NODE",
+        "ARCHIVED BYTES",
+        "WAITING BYTES",
+        "REQUESTS",
+        "ERRORS",
+        "URL",
+    ]);
+    table.row([
+        or_dash(archive.node),
+        archive.archived_bytes.to_string(),
+        archive.waiting_bytes.to_string(),
+        archive.requests.to_string(),
+        archive.errors.to_string(),
+        or_dash(archive.url.as_ref()),
+    ]);
+    output.line(table)?;
+    let mut problems = archive.problems.iter();
+    problems.try_for_each(|problem| output.line(format_args!("problem: {problem}")))
+}
+
+fn summary(archive: &ArchiveDescription) -> String {
+    let state = archive.state.as_str();
+    let time = archive.last_point_at.and_then(time_text_in_seconds);
+    let age = archive
+        .last_point_age
+        .map(|age| format!(" ({} s ago)", age.as_secs()));
+    match time {
+        Some(time) => format!(
+            "archive: {state}, last recovery point at {time}{}",
+            age.unwrap_or_default()
+        ),
+        None => format!("archive: {state}, no recovery point is known"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use flotilla_client::Timestamp;
+
+    use super::*;
+    use crate::output::Captured;
+
+    fn status(archive: &ArchiveDescription) -> String {
+        let (mut output, captured) = Captured::new();
+        print_status(archive, &mut output).unwrap();
+        captured.data()
+    }
+
+    #[test]
+    fn status_without_an_archive_names_the_setting() {
+        assert!(status(&ArchiveDescription::default()).contains("archive.url"));
+    }
+
+    #[test]
+    fn status_has_the_age_of_the_point_and_the_problems() {
+        let mut archive = ArchiveDescription::default();
+        archive.state = ArchiveState::Behind;
+        archive.problems.push("no such bucket".to_owned());
+        assert!(status(&archive).starts_with("archive: behind, no recovery point"));
+        archive.last_point_at = Some(Timestamp::from_millis(1_000));
+        archive.last_point_age = Some(Duration::from_secs(90));
+        let printed = status(&archive);
+        assert!(printed.contains("(90 s ago)"), "{printed}");
+        assert!(printed.ends_with("problem: no such bucket\n"), "{printed}");
+    }
+}
