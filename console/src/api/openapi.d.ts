@@ -19,6 +19,38 @@ export interface components {
             principal?: string | null;
             resource: string;
         };
+        ArchiveBody: {
+            /** Format: int64 */
+            archived_bytes: number;
+            /** Format: int64 */
+            errors: number;
+            /** Format: int64 */
+            last_point_age_ms?: number | null;
+            /** Format: int64 */
+            last_point_at_ms?: number | null;
+            /** Format: int64 */
+            node?: number | null;
+            partitions: components["schemas"]["ArchivedPartitionBody"][];
+            problems: string[];
+            /** Format: int64 */
+            requests: number;
+            state: string;
+            url?: string | null;
+            /** Format: int64 */
+            waiting_bytes: number;
+        };
+        ArchivedPartitionBody: {
+            /** Format: int64 */
+            archived_bytes: number;
+            /** Format: int64 */
+            end_offset: number;
+            /** Format: int64 */
+            local_start_offset: number;
+            /** Format: int32 */
+            partition: number;
+            /** Format: int64 */
+            start_offset: number;
+        };
         AttemptBody: {
             at?: string | null;
             /** Format: int32 */

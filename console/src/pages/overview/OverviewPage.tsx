@@ -15,6 +15,7 @@ import { Stat, Stats } from '../../ui/Stats';
 import { Time } from '../../ui/Time';
 import { LAG_COLUMNS, lagKey } from '../groups/lagColumns';
 import { NODE_SUMMARY_COLUMNS, nodeRows } from '../nodes/nodeColumns';
+import { Archive } from './Archive';
 import { Findings } from './Findings';
 
 const LAGS_SHOWN = 5;
@@ -79,6 +80,7 @@ function Overview({ cluster }: { cluster: Cluster }) {
           rowKey={(node) => node.id}
         />
       </Section>
+      <Archive />
     </>
   );
 }

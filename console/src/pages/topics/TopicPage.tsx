@@ -3,7 +3,7 @@ import { useVisibleCluster } from '../../api/cluster';
 import type { TopicRecord } from '../../api/records';
 import { isInternal, type Topic, topicQuery } from '../../api/topics';
 import { ChangeButton } from '../../changes/ChangeButton';
-import { Settings } from '../../changes/Settings';
+import { settingChange, Settings } from '../../changes/Settings';
 import { bytes, counted } from '../../format/numbers';
 import { RecordBrowser } from '../../records/RecordBrowser';
 import { API_URL } from '../../routing/base';
@@ -53,7 +53,12 @@ export function TopicPage({ name, tab }: Route) {
                     owner={topicSettings(name)}
                     config={topic.config}
                     notes={TOPIC_SETTINGS}
-                    tools={<ChangeButton change={partitionIncrease(name)} />}
+                    tools={
+                      <>
+                        <ChangeButton change={settingChange(topicSettings(name))} />
+                        <ChangeButton change={partitionIncrease(name)} />
+                      </>
+                    }
                   />
                 ),
               },

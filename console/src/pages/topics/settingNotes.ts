@@ -6,6 +6,10 @@ export const TOPIC_SETTINGS: SettingNotes = {
     initial: '-1',
     meaning: 'Size of a partition above which its oldest records are deleted.',
   },
+  local_retention_ms: { meaning: 'Age from which records are only in the archive.' },
+  local_retention_bytes: {
+    meaning: 'Size of a partition above which its oldest records are only in the archive.',
+  },
   cleanup_policy: {
     initial: 'delete',
     meaning: 'delete removes old records. compact keeps the newest of each key.',
