@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 const PROTO_ROOT: &str = "../../../proto";
-const FILES: [&str; 31] = [
+const FILES: [&str; 35] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -26,6 +26,10 @@ const FILES: [&str; 31] = [
     "flotilla/v1/services.proto",
     "flotilla/v1/service_messages.proto",
     "flotilla/v1/transactions.proto",
+    "flotilla/v1/archive.proto",
+    "flotilla/v1/backups.proto",
+    "flotilla/internal/v1/archive.proto",
+    "flotilla/internal/v1/archive_link.proto",
     "flotilla/internal/v1/caller.proto",
     "flotilla/internal/v1/history.proto",
     "flotilla/internal/v1/kafka_admin.proto",
@@ -37,7 +41,7 @@ const FILES: [&str; 31] = [
     "flotilla/internal/v1/schedule.proto",
     "flotilla/internal/v1/transactions.proto",
 ];
-const PUBLIC_FILES: usize = 21;
+const PUBLIC_FILES: usize = 23;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);

@@ -25,6 +25,7 @@ const FOLDERS: &Rows<'_> = &[
 #[rustfmt::skip]
 const DEPENDENCIES: &Rows<'_> = &[
     // base
+    ("archive", &["batch", "encoding", "protocol", "types"]),
     ("batch", &["types"]),
     ("cdc-config", &["encoding", "json", "regex-cost"]),
     ("compute", &["types"]),
@@ -49,7 +50,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("state", &["batch", "config", "types"]),
     ("storage", &["types"]),
     // broker
-    ("broker", &["batch", "cdc-config", "compute", "config", "filter", "identity", "local", "net", "otlp", "protocol", "quota", "raft", "regex-cost", "schema", "secrets", "state", "types"]),
+    ("broker", &["archive", "batch", "cdc-config", "compute", "config", "filter", "identity", "local", "net", "otlp", "protocol", "quota", "raft", "regex-cost", "schema", "secrets", "state", "types"]),
     // sdk
     ("client", &["batch", "compute", "config", "dial", "kbroker-config", "protocol", "types"]),
     ("kbroker-config", &[]),
@@ -71,7 +72,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("transforms", &["cdc-config", "json"]),
     ("worker", &["client", "types"]),
     // tools
-    ("cli", &["api-json", "batch", "cdc-config", "client", "config", "doctor", "encoding", "identity", "json", "net", "schema", "types"]),
+    ("cli", &["api-json", "archive", "batch", "cdc-config", "client", "config", "doctor", "encoding", "identity", "json", "net", "schema", "types"]),
     ("server", &["broker", "cdc", "cli", "client", "encoding", "http", "ingress", "json", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
 ];
 
@@ -87,6 +88,7 @@ const OWNERS: &Rows<'_> = &[
     ("ipnet", &["net"]),
     ("jsonschema", &["schema"]),
     ("jsonwebtoken", &["identity"]),
+    ("object_store", &["archive"]),
     ("openraft", &["raft"]),
     ("openraft-macros", &["raft"]),
     ("openraft-rt", &["raft"]),

@@ -69,3 +69,8 @@ pub const GRPC_REQUEST_INNER_ITEMS_MAX: usize = 1_250_000;
 pub const TRANSACTION_LIST_BYTES_MAX: usize = 256 << 20;
 
 const _: () = assert!(BATCH_BYTES_MAX < GRPC_MESSAGE_BYTES_MAX);
+
+/// Maximum size of the description of a cluster from which a backup begins, in bytes.
+pub const CUT_BYTES_MAX: usize = 256 << 20;
+/// Maximum size of one part of an image that a restore sends, in bytes.
+pub const IMAGE_PART_BYTES_MAX: usize = 4 << 20;

@@ -22,6 +22,8 @@ macro_rules! as_bytes {
 
 as_bytes!(
     crate::internal::v1::HistoryPoint,
+    crate::internal::v1::IndexPage,
+    crate::internal::v1::Point,
     v1::ConnectorOffset,
     v1::ConnectorState,
     v1::DiagnoseConnectorResponse,

@@ -1,0 +1,197 @@
+//! The index of a partition: extents in the order of their offsets. Older ones are in pages, so that a point stays small.
+
+use bytes::Bytes;
+use flotilla_protocol::internal::v1::IndexPage;
+use flotilla_protocol::v1::PartitionCut;
+use flotilla_types::PartitionId;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+
+use crate::blob::{INDEX, NewObject};
+use crate::{ArchiveError, ArchiveStore, Extent, Point, SavedPartition, read_blob};
+
+/// A partition with more extents in its own objects moves them to a page.
+const INLINE_EXTENTS_MAX: usize = if cfg!(test) { 2 } else { 16 };
+const PAGE_EXTENTS_MAX: usize = if cfg!(test) { 4 } else { 1_024 };
+
+/// An index that is changed for the point with this number.
+pub(crate) struct Index<'a> {
+    pub(crate) store: &'a ArchiveStore,
+    pub(crate) point: u64,
+    pub(crate) entries: Vec<Extent>,
+}
+
+impl Index<'_> {
+    pub(crate) fn end(&self) -> Option<u64> {
+        self.entries.last().map(|last| last.end_offset)
+    }
+
+    /// The position of the first extent in a shared object.
+    pub(crate) fn first_packed(&self) -> usize {
+        self.entries
+            .partition_point(|one| one.packed_at_ms.is_none())
+    }
+
+    /// Leaves the extents in their shared objects for good, because they may be unreadable.
+    pub(crate) fn keep_packed(&mut self) {
+        for entry in &mut self.entries {
+            entry.packed_at_ms = None;
+        }
+    }
+
+    /// Removes the offsets from `end` on.
+    pub(crate) async fn truncate(&mut self, end: u64) -> Result<(), ArchiveError> {
+        while let Some(mut last) = self.entries.pop_if(|last| last.end_offset > end) {
+            if last.start_offset >= end {
+                continue;
+            }
+            if is_page(&last) {
+                self.entries.extend(expand(self.store, &last).await?);
+            } else {
+                last.end_offset = end;
+                self.entries.push(last);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the offsets below `start`.
+    pub(crate) async fn trim(&mut self, start: u64) -> Result<(), ArchiveError> {
+        drop_below(&mut self.entries, start);
+        if let Some(page) = self
+            .entries
+            .first()
+            .filter(|first| is_page(first) && first.first_end_offset <= start)
+            && let Some(left) = self.unless_lost(page).await?
+        {
+            self.entries[0] = self.write_page(&left).await?;
+        }
+        Ok(())
+    }
+
+    /// Moves extents to pages if there are many. The newest one stays, because an open transaction may shorten it.
+    pub(crate) async fn fold(&mut self) -> Result<(), ArchiveError> {
+        let (mut start, end) = (self.entries.partition_point(is_page), self.first_packed());
+        if end <= start + INLINE_EXTENTS_MAX {
+            return Ok(());
+        }
+        let mut folded = self.entries[start..end - 1].to_vec();
+        if let Some(page) = self.entries[..start].last()
+            && (page.extent_count as usize) < PAGE_EXTENTS_MAX
+            && let Some(earlier) = self.unless_lost(page).await?
+        {
+            folded.splice(..0, earlier);
+            start -= 1;
+        }
+        let mut pages = Vec::new();
+        for extents in folded.chunks(PAGE_EXTENTS_MAX) {
+            pages.push(self.write_page(extents).await?);
+        }
+        self.entries.splice(start..end - 1, pages);
+        Ok(())
+    }
+
+    /// The extents of a page. A lost one stays in the index for the sweep to report, and does not hold up newer records.
+    async fn unless_lost(&self, page: &Extent) -> Result<Option<Vec<Extent>>, ArchiveError> {
+        match expand(self.store, page).await {
+            Err(error) if error.is_loss() => Ok(None),
+            extents => extents.map(Some),
+        }
+    }
+
+    async fn write_page(&self, extents: &[Extent]) -> Result<Extent, ArchiveError> {
+        let page = IndexPage {
+            extents: extents.to_vec(),
+        };
+        let blob = NewObject::new(INDEX, self.point)
+            .write(self.store, page.to_bytes())
+            .await?;
+        let (first, last) = (&extents[0], &extents[extents.len() - 1]);
+        let newest = |time: fn(&Extent) -> i64| extents.iter().map(time).fold(i64::MIN, i64::max);
+        Ok(Extent {
+            start_offset: first.start_offset,
+            end_offset: last.end_offset,
+            blob: Some(blob),
+            bytes: extents.iter().map(|one| one.bytes).sum(),
+            record_count: extents.iter().map(|one| one.record_count).sum(),
+            appended_at_ms: newest(|one| one.appended_at_ms),
+            max_timestamp_ms: newest(|one| one.max_timestamp_ms),
+            extent_count: extents.len() as u32,
+            first_end_offset: first.end_offset,
+            first_appended_at_ms: first.appended_at_ms,
+            ..Extent::default()
+        })
+    }
+}
+
+pub fn saved_in(point: &Point, id: PartitionId) -> Option<&SavedPartition> {
+    point
+        .topics
+        .get(&id.topic.get())?
+        .partitions
+        .get(id.index.get() as usize)
+}
+
+/// The offset below which no later point has other records: all transactions there had ended.
+pub fn final_end(partition: &SavedPartition) -> u64 {
+    partition.cut.as_ref().map_or(0, stable_end)
+}
+
+pub(crate) fn stable_end(cut: &PartitionCut) -> u64 {
+    let firsts = cut.open_transactions.values().copied();
+    firsts.fold(cut.end_offset, u64::min)
+}
+
+/// All extents of an index, with those of its pages instead of the pages.
+pub fn extents<'a>(
+    store: &'a ArchiveStore,
+    index: &'a [Extent],
+) -> BoxStream<'a, Result<Extent, ArchiveError>> {
+    let expanded = stream::iter(index).then(|entry| expand(store, entry));
+    expanded
+        .map_ok(|extents| stream::iter(extents).map(Ok))
+        .try_flatten()
+        .boxed()
+}
+
+pub(crate) const fn is_page(entry: &Extent) -> bool {
+    entry.extent_count > 0
+}
+
+pub(crate) async fn expand(
+    store: &ArchiveStore,
+    entry: &Extent,
+) -> Result<Vec<Extent>, ArchiveError> {
+    match entry.blob.as_ref().filter(|_| is_page(entry)) {
+        Some(blob) => decode_page(entry, &read_blob(store, blob).await?),
+        None => Ok(vec![entry.clone()]),
+    }
+}
+
+pub(crate) fn decode_page(page: &Extent, bytes: &Bytes) -> Result<Vec<Extent>, ArchiveError> {
+    let mut extents = IndexPage::from_bytes(bytes).unwrap_or_default().extents;
+    drop_below(&mut extents, page.start_offset);
+    if extents.is_empty() || !covers(&extents, page.start_offset, page.end_offset) {
+        let key = page.blob.as_ref().map_or("", |blob| &blob.key);
+        return Err(ArchiveError::damaged(key, "its offsets have a hole"));
+    }
+    Ok(extents)
+}
+
+/// Whether the entries have exactly these offsets.
+pub(crate) fn covers(entries: &[Extent], start: u64, end: u64) -> bool {
+    let follow = |next, one: &Extent| {
+        (one.start_offset == next && next < one.end_offset).then_some(one.end_offset)
+    };
+    entries.iter().try_fold(start, follow) == Some(end)
+}
+
+fn drop_below(entries: &mut Vec<Extent>, start: u64) {
+    entries.retain(|one| one.end_offset > start);
+    if let Some(first) = entries.first_mut() {
+        first.start_offset = first.start_offset.max(start);
+        first.record_count = first
+            .record_count
+            .min(first.end_offset.saturating_sub(first.start_offset));
+    }
+}

@@ -1,0 +1,271 @@
+//! Reads records by offset from the archive of a running cluster. All futures can be cancelled; their downloads go on.
+
+mod cache;
+mod download;
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use flotilla_types::PartitionId;
+use parking_lot::Mutex;
+
+use self::cache::Cache;
+use self::download::Download;
+use crate::index::{decode_page, final_end, is_page, saved_in};
+use crate::{ArchiveError, ArchiveStore, ArchivedBatch, Extent, Point, block, points};
+
+/// Number of extents that are downloaded ahead of a reader.
+const EXTENTS_AHEAD: usize = 8;
+/// The last point is read again after this time, or if it lacks something.
+const POINT_AGE_MAX: Duration = Duration::from_secs(300);
+const POINT_AGE_MIN: Duration = Duration::from_millis(50);
+/// This fraction of the memory is for pages.
+const PAGES_DIVISOR: usize = 8;
+
+pub struct Reader {
+    store: ArchiveStore,
+    blocks: Cache,
+    pages: Cache,
+    head: Mutex<Option<Download<Option<Arc<Point>>>>>,
+    /// The number of the last point that was read.
+    known: Arc<AtomicU64>,
+}
+
+impl Reader {
+    pub fn new(store: ArchiveStore, memory_bytes: usize) -> Self {
+        let for_pages = memory_bytes / PAGES_DIVISOR;
+        Self {
+            blocks: Cache::new(store.clone(), memory_bytes - for_pages),
+            pages: Cache::new(store.clone(), for_pages),
+            head: Mutex::default(),
+            known: Arc::default(),
+            store,
+        }
+    }
+
+    /// A recent point of the cluster `origin`. If it is not `sufficient`, it is the last one.
+    pub async fn point(
+        &self,
+        origin: u64,
+        sufficient: impl Fn(&Point) -> bool,
+    ) -> Result<Arc<Point>, ArchiveError> {
+        let known = self.head(POINT_AGE_MAX).wait().await?;
+        let point = match known.filter(|known| known.origin == origin && sufficient(known)) {
+            Some(known) => Some(known),
+            None => self.head(POINT_AGE_MIN).wait().await?,
+        };
+        match point {
+            Some(point) if point.origin == origin => Ok(point),
+            Some(_) => Err(ArchiveError::Foreign),
+            None => Err(ArchiveError::Invalid(
+                "it has no recovery point: all nodes must reach the same archive".to_owned(),
+            )),
+        }
+    }
+
+    /// The next batches of a range that has left the disks, and the offset after them. It is not greater than the end of the range.
+    pub async fn read(
+        &self,
+        origin: u64,
+        id: PartitionId,
+        offsets: Range<u64>,
+        bytes_max: usize,
+    ) -> Result<(Vec<ArchivedBatch>, u64), ArchiveError> {
+        match self.read_once(origin, id, offsets.clone(), bytes_max).await {
+            // The records may have been written again elsewhere.
+            Err(error) if error.is_loss() => {
+                self.head(Duration::from_secs(1)).wait().await?;
+                self.read_once(origin, id, offsets, bytes_max).await
+            }
+            read => read,
+        }
+    }
+
+    /// The start of the first extent in the range that may have a record with this timestamp or a later one.
+    pub async fn seek(
+        &self,
+        origin: u64,
+        id: PartitionId,
+        offsets: Range<u64>,
+        timestamp_ms: i64,
+    ) -> Result<u64, ArchiveError> {
+        let may_have =
+            |one: &Extent| one.end_offset > offsets.start && one.max_timestamp_ms >= timestamp_ms;
+        let point = self.covering(origin, id, &offsets).await?;
+        for entry in entries(&point, id, &offsets) {
+            if may_have(entry)
+                && let Some(found) = self.expand(entry).await?.into_iter().find(may_have)
+            {
+                return Ok(found.start_offset.clamp(offsets.start, offsets.end));
+            }
+        }
+        Ok(offsets.end)
+    }
+
+    /// The offset up to which whole extents of the range were appended before this time.
+    pub async fn expired_end(
+        &self,
+        origin: u64,
+        id: PartitionId,
+        offsets: Range<u64>,
+        oldest_ms: i64,
+    ) -> Result<u64, ArchiveError> {
+        let point = self.covering(origin, id, &offsets).await?;
+        let mut end = offsets.start;
+        for entry in entries(&point, id, &offsets) {
+            if is_page(entry) && entry.first_appended_at_ms >= oldest_ms {
+                break;
+            }
+            let extents = self.expand(entry).await?;
+            let expired = extents
+                .iter()
+                .take_while(|one| one.appended_at_ms < oldest_ms);
+            end = expired.last().map_or(end, |last| last.end_offset.max(end));
+            if end < entry.end_offset {
+                break;
+            }
+        }
+        Ok(end.min(offsets.end))
+    }
+
+    /// The end of the last extent after which the range still has this many bytes, or 0.
+    pub async fn surplus_end(
+        &self,
+        origin: u64,
+        id: PartitionId,
+        offsets: Range<u64>,
+        mut bytes_left: u64,
+    ) -> Result<u64, ArchiveError> {
+        let (point, end) = (self.covering(origin, id, &offsets).await?, offsets.end);
+        for entry in entries(&point, id, &offsets).iter().rev() {
+            if entry.end_offset <= end && entry.bytes < bytes_left {
+                bytes_left -= entry.bytes;
+                continue;
+            }
+            for extent in self
+                .expand(entry)
+                .await?
+                .iter()
+                .rev()
+                .filter(|one| one.end_offset <= end)
+            {
+                if bytes_left == 0 {
+                    return Ok(extent.end_offset);
+                }
+                bytes_left = bytes_left.saturating_sub(extent.bytes);
+            }
+        }
+        Ok(0)
+    }
+
+    async fn read_once(
+        &self,
+        origin: u64,
+        id: PartitionId,
+        offsets: Range<u64>,
+        bytes_max: usize,
+    ) -> Result<(Vec<ArchivedBatch>, u64), ArchiveError> {
+        let point = self.covering(origin, id, &offsets).await?;
+        let mut extents = Vec::new();
+        for entry in entries(&point, id, &offsets) {
+            if extents.len() > EXTENTS_AHEAD || !extents.is_empty() && is_page(entry) {
+                break;
+            }
+            let all = self.expand(entry).await?;
+            extents.extend(
+                overlapping(&all, &offsets)
+                    .iter()
+                    .take(EXTENTS_AHEAD + 1)
+                    .cloned(),
+            );
+        }
+        let Some((first, ahead)) = extents.split_first_mut() else {
+            return Ok((Vec::new(), offsets.end));
+        };
+        (first.start_offset, first.end_offset) = (offsets.start, first.end_offset.min(offsets.end));
+        let Some(blob) = &first.blob else {
+            return Ok((Vec::new(), first.end_offset));
+        };
+        let mut batches = block::decode(first, self.blocks.get(blob).wait().await?)?;
+        // A caller that wants a single batch only looks something up.
+        for blob in ahead
+            .iter()
+            .filter_map(|one| one.blob.as_ref())
+            .filter(|_| bytes_max > 1)
+        {
+            self.blocks.read_ahead(blob);
+        }
+        let mut bytes = 0;
+        let surplus = batches.iter().position(|one| {
+            bytes += one.batch.len();
+            bytes > bytes_max && bytes > one.batch.len()
+        });
+        let Some(surplus) = surplus else {
+            if bytes_max > 1 {
+                self.blocks.release(blob);
+            }
+            return Ok((batches, first.end_offset));
+        };
+        let next = batches[surplus].batch.base_offset().get();
+        batches.truncate(surplus);
+        Ok((batches, next))
+    }
+
+    async fn covering(
+        &self,
+        origin: u64,
+        id: PartitionId,
+        offsets: &Range<u64>,
+    ) -> Result<Arc<Point>, ArchiveError> {
+        let covers = |point: &Point| {
+            saved_in(point, id).is_some_and(|saved| {
+                saved
+                    .index
+                    .first()
+                    .is_some_and(|first| first.start_offset <= offsets.start)
+                    && final_end(saved) >= offsets.end
+            })
+        };
+        let point = Some(self.point(origin, covers).await?);
+        point
+            .filter(|point| covers(point))
+            .ok_or(ArchiveError::NotArchived {
+                offset: offsets.start,
+            })
+    }
+
+    async fn expand(&self, entry: &Extent) -> Result<Vec<Extent>, ArchiveError> {
+        match entry.blob.as_ref().filter(|_| is_page(entry)) {
+            Some(blob) => decode_page(entry, &self.pages.get(blob).wait().await?),
+            None => Ok(vec![entry.clone()]),
+        }
+    }
+
+    fn head(&self, age_max: Duration) -> Download<Option<Arc<Point>>> {
+        let mut head = self.head.lock();
+        head.take_if(|head| head.is_outdated(age_max));
+        let (store, known) = (self.store.clone(), Arc::clone(&self.known));
+        let request = async move {
+            let point = points::head(&store, known.load(Ordering::Relaxed).saturating_sub(1))
+                .await?
+                .point;
+            known.store(
+                point.as_ref().map_or(0, |point| point.number),
+                Ordering::Relaxed,
+            );
+            Ok(point.map(Arc::new))
+        };
+        head.get_or_insert_with(|| Download::start(request)).clone()
+    }
+}
+
+fn entries<'a>(point: &'a Point, id: PartitionId, offsets: &Range<u64>) -> &'a [Extent] {
+    saved_in(point, id).map_or(&[], |saved| overlapping(&saved.index, offsets))
+}
+
+fn overlapping<'a>(entries: &'a [Extent], offsets: &Range<u64>) -> &'a [Extent] {
+    let entries = &entries[entries.partition_point(|one| one.end_offset <= offsets.start)..];
+    &entries[..entries.partition_point(|one| one.start_offset < offsets.end)]
+}

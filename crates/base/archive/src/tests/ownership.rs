@@ -1,0 +1,129 @@
+//! Other clusters, other writers, older disks and lost objects.
+
+use futures::TryStreamExt;
+use proptest::prelude::*;
+
+use super::faulty_store::stores;
+use super::model::{CONFIG, Cluster, restored};
+use crate::{ArchiveError, Extent, Round, Writer, WriterConfig, block, find_absent, points};
+
+async fn open(cluster: &Cluster) -> Result<Writer, ArchiveError> {
+    Writer::open(cluster.store.clone(), CONFIG, &cluster.cut()).await
+}
+
+async fn save(writer: &mut Writer, cluster: &Cluster) {
+    assert_eq!(
+        writer.write(&cluster.cut(), cluster, false).await,
+        Ok(Round::Saved)
+    );
+    assert_eq!(
+        restored(&cluster.store, writer.last().unwrap()).await,
+        Ok(cluster.committed())
+    );
+}
+
+async fn saved_cluster() -> (Cluster, Writer) {
+    let mut cluster = Cluster::new(&stores(0, 0.0).1);
+    (0..10).for_each(|now_ms| cluster.logs[0].append(now_ms, None));
+    let mut writer = open(&cluster).await.unwrap();
+    save(&mut writer, &cluster).await;
+    (cluster, writer)
+}
+
+#[tokio::test]
+async fn two_clusters_never_write_to_one_archive() {
+    let (old, mut writer) = saved_cluster().await;
+    let (store, new) = (
+        &old.store,
+        Cluster {
+            origin: 2,
+            ..old.clone()
+        },
+    );
+    assert_eq!(open(&new).await.err(), Some(ArchiveError::Foreign));
+    assert!(
+        Writer::open(
+            store.clone(),
+            WriterConfig {
+                interval: None,
+                ..CONFIG
+            },
+            &old.cut()
+        )
+        .await
+        .is_err()
+    );
+    points::adopt(
+        store,
+        points::head(store, 0).await.unwrap(),
+        points::read(store, 1).await.unwrap(),
+        2,
+        0,
+    )
+    .await
+    .unwrap();
+    assert!(matches!(
+        writer.write(&old.cut(), &old, false).await,
+        Err(ArchiveError::Conflict { .. })
+    ));
+    assert_eq!(open(&old).await.err(), Some(ArchiveError::Foreign));
+    assert_eq!(open(&new).await.err(), Some(ArchiveError::Superseded));
+}
+
+#[tokio::test]
+async fn log_that_has_assigned_offsets_again_is_copied_again() {
+    let mut cluster = Cluster::new(&saved_cluster().await.0.store);
+    (100..120).for_each(|now_ms| cluster.logs[0].append(now_ms, None));
+    save(&mut open(&cluster).await.unwrap(), &cluster).await;
+}
+
+#[tokio::test]
+async fn missing_object_is_an_error_until_it_is_copied_again() {
+    let (cluster, mut writer) = saved_cluster().await;
+    let (store, point) = (&cluster.store, writer.last().unwrap().clone());
+    store
+        .delete(
+            &store
+                .list("records", None)
+                .try_collect::<Vec<_>>()
+                .await
+                .unwrap(),
+        )
+        .await
+        .unwrap();
+    assert!(matches!(
+        restored(store, &point).await,
+        Err(ArchiveError::Missing { .. })
+    ));
+    writer.repair(&find_absent(store, &point).await.unwrap());
+    save(&mut writer, &cluster).await;
+}
+
+#[tokio::test]
+async fn unavailable_partition_keeps_its_records_and_is_named() {
+    let (mut cluster, mut writer) = saved_cluster().await;
+    cluster.logs[0].cut.is_unavailable = true;
+    assert!(matches!(
+        writer.write(&cluster.cut(), &cluster, false).await,
+        Ok(Round::Incomplete(_))
+    ));
+    assert_eq!(
+        writer.write(&cluster.cut(), &cluster, true).await,
+        Ok(Round::Saved)
+    );
+    let point = writer.last().unwrap();
+    assert!(point.missing[0].contains("orders/0 from offset 20"));
+    assert_eq!(
+        restored(&cluster.store, point).await,
+        Ok(cluster.committed())
+    );
+}
+
+proptest! {
+    #[test]
+    fn arbitrary_bytes_are_no_point_and_no_block(bytes in prop::collection::vec(any::<u8>(), 1..200)) {
+        let point = [b"FLOTILLA", &crc32c::crc32c(&bytes).to_be_bytes()[..], &bytes].concat();
+        prop_assert!(points::decode(1, point.into()).is_err());
+        prop_assert!(block::decode(&Extent::default(), bytes.into()).is_err());
+    }
+}
