@@ -1,4 +1,4 @@
-//! Measures `flotilla backup` and `flotilla restore` on one node, compared with `cp` and `sync` of the files of the backup.
+//! Measures `flotilla backup` and `flotilla restore` of format 1 on one node, compared with `cp` and `sync` of the files of the backup.
 
 use std::process::Stdio;
 
@@ -44,7 +44,7 @@ pub(super) async fn run(context: &Context, args: &BackupArgs) -> Result<Report> 
     for _ in 0..runs {
         let scratch = context.scratch.fresh("backup")?;
         let (saved, copied) = (scratch.path().join("saved"), scratch.path().join("copied"));
-        let backup = seconds(flotilla("backup", &source).arg(&saved)).await?;
+        let backup = seconds(flotilla("backup", &source).arg("--format=1").arg(&saved)).await?;
         let copy = seconds(
             Command::new("sh")
                 .args(["-c", r#"cp -r --reflink=never "$0" "$1" && sync"#])

@@ -70,6 +70,7 @@ impl Broker {
             node.clone(),
             api.transactions.clone(),
         ));
+        tasks.spawn(crate::controllers::archive::run(api.clone()));
         tasks.spawn(leader_balance::run(node.clone()));
         tasks.spawn(crate::controllers::lagging::run(node.clone()));
         tasks.spawn(moves::run(node.clone()));

@@ -109,3 +109,6 @@ pub(crate) const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 /// Maximum time for which a quota delays a single gRPC call, in milliseconds. A call that would wait longer fails with
 /// `OVERLOADED`.
 pub(crate) const QUOTA_CALL_DELAY_MS_MAX: u64 = 1_000;
+
+/// Maximum memory of a node for reads from the archive, in bytes, and the same for writes. Each is at most 1/16 of its limit.
+pub(crate) const ARCHIVE_MEMORY_BYTES_MAX: usize = 128 << 20;

@@ -4,6 +4,7 @@
 
 use flotilla_protocol::ProduceRoute;
 use flotilla_protocol::internal::v1 as internal;
+use flotilla_protocol::internal::v1::archive_link_server::{ArchiveLink, ArchiveLinkServer};
 use flotilla_protocol::internal::v1::kafka_admin_server::{KafkaAdmin, KafkaAdminServer};
 use flotilla_protocol::internal::v1::kafka_groups_server::{KafkaGroups, KafkaGroupsServer};
 use flotilla_protocol::internal::v1::kafka_transactions_server::{
@@ -19,6 +20,8 @@ use flotilla_protocol::internal::v1::transaction_link_server::{
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::access_server::{Access, AccessServer};
+use flotilla_protocol::v1::archive_server::{Archive, ArchiveServer};
+use flotilla_protocol::v1::backups_server::{Backups, BackupsServer};
 use flotilla_protocol::v1::cluster_admin_server::{ClusterAdmin, ClusterAdminServer};
 use flotilla_protocol::v1::connectors_server::{Connectors, ConnectorsServer};
 use flotilla_protocol::v1::consumer_groups_server::{ConsumerGroups, ConsumerGroupsServer};
@@ -48,6 +51,8 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::api::Api;
 use crate::api::access::AccessService;
+use crate::api::archive::ArchiveService;
+use crate::api::backups::BackupService;
 use crate::api::cluster::ClusterService;
 use crate::api::connectors::ConnectorService;
 use crate::api::groups::GroupService;
@@ -235,6 +240,26 @@ services! {
 
     QuotaLink in QuotaLinkServer for Nodes, QuotaService = |api| QuotaService::new(api.node.clone()) => {
         fn report_usage(internal::ReportUsageRequest) -> internal::ReportUsageResponse;
+    }
+
+    Archive in ArchiveServer for Clients, ArchiveService = |api| api.archive.clone() => {
+        fn describe_archive(v1::DescribeArchiveRequest) -> v1::DescribeArchiveResponse;
+    }
+
+    Backups in BackupsServer for Clients, BackupService = |api| api.backups.clone() => {
+        fn take_cut(v1::TakeCutRequest) -> v1::Cut;
+        fn read_stored(v1::ReadStoredRequest) -> v1::ReadStoredResponse;
+        fn load_metadata(v1::LoadMetadataRequest) -> v1::RestoreStepResponse;
+        fn begin_restore(v1::BeginRestoreRequest) -> v1::BeginRestoreResponse;
+        fn load_partition(v1::LoadPartitionRequest) -> v1::RestoreStepResponse;
+        fn load_coordinator(v1::LoadCoordinatorRequest) -> v1::RestoreStepResponse;
+        fn finish_restore(v1::FinishRestoreRequest) -> v1::RestoreStepResponse;
+        fn cancel_restore(v1::CancelRestoreRequest) -> v1::RestoreStepResponse;
+    }
+
+    ArchiveLink in ArchiveLinkServer for Nodes, BackupService = |api| api.backups.clone() => {
+        fn sample(internal::SampleRequest) -> internal::SampleResponse;
+        fn probe_archive(internal::ProbeArchiveRequest) -> internal::ProbeArchiveResponse;
     }
 
     Recoveries in RecoveriesServer for Clients, RecoveryService = |api| RecoveryService::new(api.node.clone()) => {

@@ -19,7 +19,7 @@ use crate::support::topics::{FIRST, name};
 const RULE: &str = "key:billing consume topic:orders";
 
 /// Runs a command against the cluster, and returns what it has printed.
-async fn run(cluster: &Cluster, command: &str, directory: &Path, code: i32) -> String {
+pub(super) async fn run(cluster: &Cluster, command: &str, directory: &Path, code: i32) -> String {
     let (bootstrap, directory) = (cluster.bootstrap_argument(), directory.to_str().unwrap());
     let words: Vec<_> = command.split(' ').chain([directory, &bootstrap]).collect();
     let outcome = flotilla(&words, "").await;
@@ -27,7 +27,7 @@ async fn run(cluster: &Cluster, command: &str, directory: &Path, code: i32) -> S
     outcome.stdout + &outcome.stderr
 }
 
-async fn write(client: &Client, records: Vec<ProducerRecord>) {
+pub(super) async fn write(client: &Client, records: Vec<ProducerRecord>) {
     let producer = client.producer(ProducerConfig::default()).unwrap();
     let mut deliveries = Vec::new();
     for record in records {
@@ -122,7 +122,7 @@ async fn fill(client: &Client) {
 /// Goal: another cluster gets the same records, configuration, schemas and rules, and a group continues with the same record.
 /// A damaged backup changes nothing, and no topic is overwritten.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_is_restored_into_another_cluster() {
+async fn a_backup_of_format_1_is_restored_into_another_cluster() {
     let (old, new) = tokio::join!(Cluster::start(1), Cluster::start(1));
     let (source, target, directory) = (
         old.client().await,
@@ -132,7 +132,7 @@ async fn a_backup_is_restored_into_another_cluster() {
     let path = directory.path().join("backup");
     fill(&source).await;
     assert!(
-        run(&old, "backup", &path, 0)
+        run(&old, "backup --format 1", &path, 0)
             .await
             .contains("topics: 1, records: 2500")
     );
@@ -198,6 +198,85 @@ async fn a_backup_is_restored_into_another_cluster() {
     }
     assert_eq!(states[0], states[1]);
     assert_eq!(states[1].0.as_deref(), Some(&b"key-1700"[..]));
+}
+
+/// Goal: a second backup adds only what is new, records keep their offsets, and a damaged object changes nothing.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_incremental_and_keeps_offsets() {
+    let (old, new) = tokio::join!(Cluster::start(1), Cluster::start(1));
+    let (source, target, directory) = (
+        old.client().await,
+        new.client().await,
+        TempDir::new().unwrap(),
+    );
+    let (path, orders) = (directory.path(), name("orders"));
+    fill(&source).await;
+    assert!(
+        run(&old, "backup", path, 0)
+            .await
+            .contains("topics: 1, records: 2500")
+    );
+    write(
+        &source,
+        vec![ProducerRecord::new(orders.clone(), "{}").key("last")],
+    )
+    .await;
+    assert!(run(&old, "backup", path, 0).await.contains("records: 2501"));
+    let objects: Vec<_> = fs::read_dir(path.join("records"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
+    let whole = fs::read(&objects[0]).unwrap();
+    assert!(objects.len() == 1 && whole.len() < 500_000, "{objects:?}");
+    assert!(
+        run(&new, "backup", path, 1)
+            .await
+            .contains("another cluster")
+    );
+
+    phase("damage, and a time before the first point");
+    fs::write(&objects[0], [&whole[1..], b"?"].concat()).unwrap();
+    assert!(run(&new, "restore", path, 1).await.contains("checksum"));
+    fs::remove_file(&objects[0]).unwrap();
+    assert!(
+        run(&new, "restore --dry-run", path, 1)
+            .await
+            .contains("is missing")
+    );
+    assert!(
+        run(&new, "restore --at -1h", path, 2)
+            .await
+            .contains("the first one is from")
+    );
+    assert!(target.admin().list_topics().await.unwrap().is_empty());
+
+    phase("the whole backup");
+    fs::write(&objects[0], whole).unwrap();
+    assert!(
+        run(&new, "restore", path, 0)
+            .await
+            .contains("records: 2501")
+    );
+    assert!(
+        run(&new, "restore --skip-existing", path, 0)
+            .await
+            .contains("topic orders exists")
+    );
+    let mut states = Vec::new();
+    for client in [&source, &target] {
+        let admin = client.admin();
+        states.push((
+            crate::push::delivery::read(client, &orders).await,
+            admin
+                .committed_offsets(&GroupId::parse("billing").unwrap(), &[])
+                .await
+                .unwrap(),
+            admin.export_manifest().await.unwrap().manifest,
+            admin.list_schemas(&orders).await.unwrap(),
+            admin.list_access_rules().await.unwrap(),
+        ));
+    }
+    assert!(states[0] == states[1]);
 }
 
 /// Goal: the stored sample of format 1 can be restored. A restore that has failed in a topic is not taken for a complete one.

@@ -1,5 +1,6 @@
 //! The command line, backups, monitoring and tracing.
 
+mod archive;
 mod backup;
 mod command_line;
 mod health;

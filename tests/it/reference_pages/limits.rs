@@ -127,6 +127,11 @@ const SECTIONS: &[(&str, &str)] = &[
          METADATA_COMMAND_BYTES_MAX TRANSACTION_PARTS_MAX",
     ),
     (
+        "Backups and the archive",
+        "CUT_BYTES_MAX POINT_BYTES_MAX RESTORED_IMAGE_BYTES_MAX IMAGE_PART_BYTES_MAX SAVED_MESSAGE_IDS_MAX DELETED_TOPICS_MAX \
+         ARCHIVE_MEMORY_BYTES_MAX",
+    ),
+    (
         "Recovery from a lost majority",
         "RECOVERIES_MAX RECOVERY_MOVED_OFFSETS_MAX",
     ),

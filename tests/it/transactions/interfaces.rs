@@ -118,7 +118,7 @@ async fn readers_get_committed_records_only() {
     phase("the backup has what was committed then");
     let restored = start_cluster(1).await;
     run(&restored, &format!("restore {}", backup.display())).await;
-    expect_values(&restored.client().await, "orders", &["committed"]).await;
+    expect_values(&restored.client().await, "orders", &["committed", "plain"]).await;
 }
 
 /// Goal: HTTP commits to several topics once, and of racing conditional writes one wins.

@@ -4,6 +4,8 @@
 //! and its route. `kafka_messages`, `sessions`, `stored_work` and `work` are not services: several services share them.
 
 pub(crate) mod access;
+pub(crate) mod archive;
+pub(crate) mod backups;
 pub(crate) mod cluster;
 pub(crate) mod connectors;
 pub(crate) mod groups;
@@ -31,6 +33,8 @@ pub(crate) mod work;
 
 use std::sync::Arc;
 
+use self::archive::ArchiveService;
+use self::backups::BackupService;
 use self::cluster::ClusterService;
 use self::groups::GroupService;
 use self::jobs::JobService;
@@ -46,6 +50,8 @@ use crate::core::node::Node;
 pub(crate) struct Api {
     pub(crate) node: Arc<Node>,
     pub(crate) sessions: Arc<Sessions>,
+    pub(crate) archive: Arc<ArchiveService>,
+    pub(crate) backups: Arc<BackupService>,
     pub(crate) cluster: Arc<ClusterService>,
     pub(crate) groups: Arc<GroupService>,
     pub(crate) jobs: Arc<JobService>,
@@ -74,6 +80,8 @@ impl Api {
         );
         let scheduled = ScheduledService::new(node.clone(), jobs.clone(), produce.clone());
         Self {
+            archive: Arc::new(ArchiveService::new(node.clone())),
+            backups: Arc::new(BackupService::new(node.clone(), transactions.clone())),
             cluster: Arc::new(ClusterService::new(node.clone())),
             messaging: Arc::new(messaging),
             scheduled: Arc::new(scheduled),

@@ -125,7 +125,9 @@ impl Maintenance {
 
     async fn forget_idle(&self, coordinator: &Coordinator) {
         let now = self.node.now();
-        if coordinator.look(has_empty_group) {
+        // The topics that keep a restored group are still hidden.
+        let is_restoring = self.node.state().unfinished_restore().is_some();
+        if !is_restoring && coordinator.look(has_empty_group) {
             propose(coordinator, &self.groups_expiry(coordinator, now)).await;
         }
         if coordinator.look(has_free_job) {

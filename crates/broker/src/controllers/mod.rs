@@ -1,6 +1,7 @@
 //! Background loops. Each brings a part of the node or of the cluster into the state that the metadata specifies, and runs
 //! until the node stops.
 
+pub(crate) mod archive;
 pub(crate) mod audit_writer;
 pub(crate) mod clocks;
 pub(crate) mod compaction;

@@ -207,7 +207,7 @@ impl Reconciler {
         let mut opening = futures::stream::iter(specs)
             .map(|spec| async move {
                 let turn = turns.acquire().await;
-                let opened = open(node, spec.clone()).await;
+                let opened = open(node, state, spec.clone()).await;
                 drop(turn);
                 node.reconciled.send_modify(|now| now.opened += 1);
                 if opened && are_new {
@@ -227,9 +227,13 @@ impl Reconciler {
 
 /// If a replica cannot be opened, its data cannot be read. The node must then stop, and not continue as if it
 /// had no replica.
-async fn open(node: &Node, spec: GroupSpec) -> bool {
+async fn open(node: &Node, state: &MetadataState, spec: GroupSpec) -> bool {
     let group = spec.id;
-    match node.raft.open_group(spec).await {
+    let opening = match state.restored_epoch(group) {
+        Some(epoch) => node.raft.open_group_after(spec, epoch),
+        None => node.raft.open_group(spec),
+    };
+    match opening.await {
         Ok(_) => true,
         Err(error) => {
             node.fail(format!(

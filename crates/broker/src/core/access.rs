@@ -30,6 +30,17 @@ impl Node {
         Err(ApiError::new(ErrorCode::PermissionDenied, message))
     }
 
+    pub(crate) fn require_administrator(&self, origin: &Origin) -> Result<(), ApiError> {
+        let caller = origin.caller();
+        self.require_valid_credentials(origin)?;
+        if self.may_everything(caller) {
+            return Ok(());
+        }
+        let message =
+            format!("{caller} is not allowed to make this call: only an administrator can do that");
+        Err(ApiError::new(ErrorCode::PermissionDenied, message))
+    }
+
     /// Fails for a caller to whom no rule applies. For costly calls whose results depend on the caller.
     pub(crate) fn require_some_rule(&self, origin: &Origin) -> Result<(), ApiError> {
         let caller = origin.caller();

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use flotilla_archive::ArchiveStore;
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
@@ -22,6 +23,8 @@ pub struct BrokerConfig {
     pub join: Vec<String>,
     /// Authentication settings. `None` turns authentication off and allows everything.
     pub auth: Option<AuthConfig>,
+    /// Continuous backup and tiered storage. `None` turns both off.
+    pub archive: Option<ArchiveConfig>,
     /// Keys for the secrets of subscriptions and connectors. Without them, both can only refer to secrets.
     pub secret_keys: Option<SecretKeys>,
     /// The directory with the files that subscriptions and connectors can use as secrets. Default: `secrets`.
@@ -68,12 +71,23 @@ pub struct BrokerConfig {
     pub shutdown_limit_ms: u64,
 }
 
+/// The bucket or directory that has a copy of everything. It must be the same on all nodes.
+#[derive(Clone, Debug)]
+pub struct ArchiveConfig {
+    pub store: ArchiveStore,
+    /// The time between two recovery points.
+    pub interval: Duration,
+    /// How long recovery points are kept.
+    pub retention: Duration,
+}
+
 impl BrokerConfig {
     /// The default settings.
     pub fn new(cluster: ClusterId, addresses: NodeAddresses) -> Self {
         Self {
             join: Vec::new(),
             auth: None,
+            archive: None,
             secret_keys: None,
             secrets_directory: PathBuf::from("secrets"),
             outbound: None,

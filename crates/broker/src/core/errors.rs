@@ -155,6 +155,9 @@ pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError
                 .with_exceeded_quota(QuotaKind::Partitions, None);
         }
         MetadataRejection::TooManyQuotas { .. } => "replace some with a default such as token:*",
+        MetadataRejection::NotEmpty { .. } => "empty it, or restore single topics",
+        MetadataRejection::RestoreInvalid { .. } => "run `flotilla restore` again",
+        MetadataRejection::Restoring { .. } => "wait, or run `flotilla restore --cancel`",
         MetadataRejection::IdsExhausted => "start a new cluster",
         MetadataRejection::InvalidPartitionCount { .. } => "use a number in that range",
         MetadataRejection::InvalidProducerIdCount => "request at least one",
@@ -227,6 +230,7 @@ pub(crate) fn from_read(error: ReadError) -> ApiError {
             ApiError::new(ErrorCode::OffsetOutOfRange, message).with_offsets(range)
         }
         ReadError::Damaged(_) => replica_damaged(),
+        ReadError::Archive(_) => ApiError::new(ErrorCode::CorruptData, error.to_string()),
         ReadError::Incomplete => replica_moved(),
         ReadError::Storage(source) => {
             // Logged as an error because an operator must act: the disk of this node does not return the data

@@ -3,6 +3,7 @@
 
 pub(crate) mod access;
 pub(crate) mod agreed_time;
+pub(crate) mod archive;
 pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod call;

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::core::agreed_time::AgreedTime;
+use crate::core::archive::NodeArchive;
 use crate::core::auth::Authenticator;
 use crate::core::config::BrokerConfig;
 use crate::core::errors;
@@ -53,6 +54,7 @@ pub(crate) struct Node {
     /// Authenticates callers. `None` if authentication is off.
     pub(crate) authenticator: Option<Authenticator>,
     pub(crate) agreed_time: AgreedTime,
+    pub(crate) archive: Option<Arc<NodeArchive>>,
     pub(crate) topic_searches: TopicSearches,
     parts: BrokerParts,
     state: watch::Receiver<Arc<MetadataState>>,
@@ -92,6 +94,10 @@ impl Node {
             state: parts.metadata.watch(),
             failure: watch::channel(None).0,
             authenticator,
+            archive: config
+                .archive
+                .as_ref()
+                .map(|archive| NodeArchive::install(archive, &parts)),
             agreed_time: AgreedTime::default(),
             topic_searches: TopicSearches::default(),
             config,

@@ -27,6 +27,7 @@
 //! crate that awaits it, together with everything that it awaits. Without the boxes, each of these crates would compile
 //! openraft again.
 
+mod archive;
 mod blocking;
 mod codec;
 mod config;
@@ -46,6 +47,7 @@ mod rows;
 mod runtime;
 mod type_config;
 
+pub use archive::{Archive, CommittedBatches};
 pub use codec::DecodeError;
 pub use config::{RaftConfig, RaftConfigError};
 pub use group::{Lag, Leadership, ProposeError, ReplicaProgress};
@@ -55,6 +57,7 @@ pub use partition::{
     AppendChain, AppendError, AppendTerms, Appended, CompactionError, CompactionPlan, Ends, Fenced,
     Isolation, Partition, Submitted, Ticket,
 };
+pub use partition::{Backup, Epochs, Tiering};
 pub use peer::{
     ConnectError, Connector, Destination, PeerServer, PeerStream, TcpConnector, WallClock,
 };

@@ -11,6 +11,7 @@
 pub mod access;
 mod decode_error;
 pub mod groups;
+mod image_parts;
 pub mod limits;
 pub mod metadata;
 pub mod partition;
@@ -20,3 +21,4 @@ pub mod transaction;
 mod wire;
 
 pub use decode_error::DecodeError;
+pub use image_parts::ImagePart;

@@ -100,3 +100,8 @@ pub const RECOVERIES_MAX: u32 = 127;
 
 /// Maximum number of moved offsets that the metadata stores for a recovery. The logs of the survivors name all of them.
 pub const RECOVERY_MOVED_OFFSETS_MAX: usize = 1_000;
+
+/// Maximum number of message ids of a partition in a recovery point. It has the newest ones.
+pub const SAVED_MESSAGE_IDS_MAX: usize = 4_096;
+/// Maximum size of the metadata or of a coordinator in a restore, in bytes.
+pub const RESTORED_IMAGE_BYTES_MAX: usize = 256 << 20;

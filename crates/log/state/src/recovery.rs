@@ -14,6 +14,7 @@ pub struct Recovery {
     /// From 1. Later recoveries have greater numbers.
     pub number: u32,
     pub at: Timestamp,
+    /// Empty for a restore from a backup.
     pub survivors: Vec<NodeId>,
     pub lost_nodes: Vec<NodeId>,
     /// All partitions that existed.

@@ -55,6 +55,8 @@ pub mod admin;
 mod administration;
 mod awake;
 mod backoff;
+#[doc(hidden)]
+pub mod backups;
 mod batches;
 mod channels;
 mod client;

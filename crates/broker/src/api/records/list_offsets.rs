@@ -241,7 +241,7 @@ async fn offset_here(
             true => surplus_limit::with_limit(config, Limit::Soon),
             false => config,
         });
-        return Ok(config.and_then(|config| partition.surplus_end(&config)));
+        return Ok(config.and_then(|config| surplus_limit::surplus_end(node, partition, &config)));
     }
     let offset = offset_in(node, partition, topic, wanted).await;
     offset.map(Some)

@@ -295,6 +295,10 @@ pub(super) async fn propose(
     command: TransactionCommand,
 ) -> Result<Result<Option<TransactionStatus>, TransactionRejection>, ApiError> {
     service.require_support().await?;
+    let _permit = match command {
+        TransactionCommand::Decide { .. } => Some(service.hold.permit().await),
+        _ => None,
+    };
     let command = CoordinatorCommand::Transaction(command, service.node.now());
     let outcome = Box::pin(coordinator.propose(&command)).await;
     match outcome.map_err(|error| errors::from_propose(&error))? {

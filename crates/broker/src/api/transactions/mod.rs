@@ -10,6 +10,7 @@
 
 mod calls;
 mod confirmed;
+mod hold;
 mod led_id;
 mod listing;
 mod maintenance;
@@ -22,6 +23,7 @@ mod refusal;
 mod service;
 mod subjects;
 
+pub(crate) use hold::settled_verdict_count;
 pub(crate) use maintenance::maintain;
 pub(crate) use refusal::require_accepted;
 pub(crate) use service::{FirstBatch, TransactionService, check_support};

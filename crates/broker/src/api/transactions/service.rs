@@ -9,6 +9,7 @@ use flotilla_state::transaction::{TransactionNumber, Verdict};
 use flotilla_types::{ErrorCode, PartitionId, ProducerEpoch, ProducerId};
 
 use super::confirmed::ConfirmedProducers;
+use super::hold::VerdictHold;
 use super::meters::TransactionMeters;
 use super::progress::Progress;
 use super::refusal::require_accepted;
@@ -26,6 +27,7 @@ pub(crate) struct TransactionService {
     pub(super) metadata: Arc<MetadataService>,
     pub(super) progress: Progress,
     pub(super) meters: TransactionMeters,
+    pub(crate) hold: VerdictHold,
     confirmed: ConfirmedProducers,
     /// For the tasks that send markers, which outlive their calls.
     pub(super) this: Weak<Self>,
@@ -49,6 +51,7 @@ impl TransactionService {
             metadata,
             progress: Progress::default(),
             meters: TransactionMeters::new(),
+            hold: VerdictHold::default(),
             confirmed: ConfirmedProducers::default(),
             this: Weak::clone(this),
         })

@@ -1,4 +1,4 @@
-//! Deletes the records that exceed `retention_bytes` of topics with subscriptions. First, each subscription moves the
+//! Deletes the records that exceed `retention_bytes` of topics with subscriptions or records in the archive. First, each subscription moves the
 //! messages that it has not delivered to its dead-letter topic.
 //!
 //! ```text
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::STEP_TIMEOUT;
 use crate::api::jobs::JobService;
-use crate::api::records::surplus_limit::{Limit, with_limit};
+use crate::api::records::surplus_limit::{Limit, surplus_end, with_limit};
 use crate::api::subscriptions::read_work;
 use crate::api::work::work_states;
 use crate::core::node::Node;
@@ -56,8 +56,13 @@ impl Subscribed {
 }
 
 impl Surplus {
-    pub(crate) fn of(id: PartitionId, partition: &Partition, config: TopicConfig) -> Option<Self> {
-        let end = partition.surplus_end(&config)?;
+    pub(crate) fn of(
+        node: &Node,
+        id: PartitionId,
+        partition: &Partition,
+        config: TopicConfig,
+    ) -> Option<Self> {
+        let end = surplus_end(node, partition, &config)?;
         Some(Self {
             id,
             partition: partition.clone(),
@@ -72,7 +77,7 @@ impl Surplus {
             return Some(self.end);
         }
         let config = with_limit(self.config, Limit::Now);
-        self.partition.surplus_end(&config)
+        surplus_end(node, &self.partition, &config)
     }
 }
 

@@ -88,6 +88,7 @@ fn check_access(node: &Node, origin: &Origin, access: Access<'_>) -> Result<(), 
         Access::NeedsAll(rules) => rules
             .into_iter()
             .try_for_each(|(action, resource)| node.allow(origin, action, resource)),
+        Access::Administrator => node.require_administrator(origin),
         Access::PerItem | Access::AfterLookup | Access::Anyone | Access::PeerPort => Ok(()),
     }
 }

@@ -82,6 +82,8 @@ pub(crate) enum Access<'a> {
     Needs(AccessAction, Resource<'a>),
     /// The same for several resources. The first denial is reported.
     NeedsAll(Vec<(AccessAction, Resource<'a>)>),
+    /// Only the administrators in the settings. No rule allows the call.
+    Administrator,
     /// The handler checks each item of a list or stream, with [`Node::allow`] or [`Node::sees`].
     PerItem,
     /// The request does not name the resource. The handler looks it up, and then calls [`Node::allow`].

@@ -111,6 +111,7 @@ impl Inner {
         if let PartitionCommand::Append(_)
         | PartitionCommand::IdentifiedAppend(_)
         | PartitionCommand::ResumedAppend(_)
+        | PartitionCommand::RestoredAppend(_)
         | PartitionCommand::TransactionalAppend(_)
         | PartitionCommand::PositionedAppend(_) = command
         {
@@ -162,18 +163,23 @@ impl Inner {
                 run.is_some_and(|run| run.begun_at <= snapshot)
             }
         };
-        is_behind && self.available_from > self.state.log_start()
+        is_behind && self.available_from > self.state.local_start()
     }
 
     pub(super) fn published(&self) -> Published {
         let lacks_records = self.lacks_records();
-        let available_from = match self.state.compacted() {
-            Some(_) if !lacks_records => Offset::ZERO,
-            _ => self.available_from,
+        let begins_late = self.available_from > self.state.local_start()
+            && (lacks_records || self.state.compacted().is_none());
+        let available_from = if begins_late {
+            self.available_from
+        } else {
+            Offset::ZERO
         };
         Published {
             lacks_records,
+            begins_late,
             log_start: self.state.log_start().max(available_from),
+            local_start: self.state.local_start().max(available_from),
             high_watermark: self.state.next_offset(),
             stable_offset: self.state.stable_offset(),
             applied: self.applied.map(|id| LogIndex::new(id.index)),

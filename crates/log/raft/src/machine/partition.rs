@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_state::partition::{PartitionCommand, PartitionState};
@@ -21,6 +22,7 @@ use super::opening::{
 };
 use super::places::{IndexBound, OldestKept, Place};
 use super::{read_row, stored_membership};
+use crate::archive::Archive;
 use crate::blocking::blocking;
 use crate::codec::encode_log_id;
 use crate::log_store::{completion, wait};
@@ -38,6 +40,8 @@ const SAVE_INTERVAL_BYTES: u64 = 8 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Published {
     pub(crate) log_start: Offset,
+    /// Records from `log_start` up to here are only in the archive.
+    pub(crate) local_start: Offset,
     /// One past the last readable record.
     pub(crate) high_watermark: Offset,
     pub(crate) stable_offset: Offset,
@@ -47,6 +51,8 @@ pub(crate) struct Published {
     pub(crate) purge_point: Option<LogIndex>,
     /// See [`PartitionCell::lacks_records`].
     pub(super) lacks_records: bool,
+    /// The replica has not reached the command that has removed the records before its log.
+    pub(crate) begins_late: bool,
 }
 
 pub(crate) struct PartitionCell {
@@ -63,6 +69,7 @@ pub(crate) struct PartitionCell {
     saving: Mutex<Saving>,
     published: watch::Sender<Published>,
     watched: Notify,
+    pub(crate) archive: Option<Arc<dyn Archive>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,6 +133,7 @@ impl PartitionCell {
             saving: Mutex::new(Saving::Allowed),
             published,
             watched: Notify::new(),
+            archive: None,
         })
     }
 
@@ -160,6 +168,12 @@ impl PartitionCell {
 
     pub(super) fn applied_id(&self) -> Option<RaftLogId> {
         self.inner.read().applied
+    }
+
+    /// Like [`Self::with_state`], with the index of that entry.
+    pub(crate) fn with_applied<R>(&self, look: impl FnOnce(&PartitionState, u64) -> R) -> R {
+        let inner = self.inner.read();
+        look(&inner.state, inner.applied.map_or(0, |id| id.index))
     }
 
     /// Calls `decide` with the state as of the last applied entry, for decisions of the leader.

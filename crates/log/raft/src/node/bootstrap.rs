@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use flotilla_types::{Defect, NodeId};
+use flotilla_storage::GroupLog;
+use flotilla_types::{Defect, LeaderEpoch, NodeId};
 use futures::future::BoxFuture;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
@@ -13,9 +14,10 @@ use openraft::metrics::WaitError;
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use tokio::time::sleep;
 
-use super::{GroupSpec, RaftNode};
-use crate::codec::from_log_id;
+use super::{GroupSpec, OpenGroupError, Opened, RaftNode, recovered};
+use crate::codec::{decode_vote, encode_vote, from_log_id, to_stored};
 use crate::group::{ELECTION_USUAL, Group};
+use crate::log_store::{completion, wait};
 use crate::peer::Standing;
 use crate::type_config::{CommittedLeaderId, Entry, Membership, RaftLogId, TypeConfig, Vote};
 
@@ -37,6 +39,37 @@ impl RaftNode {
             begin(&group, &voters, is_preferred, timeout).await;
             leave_lost_term(&group, timeout).await;
         });
+    }
+
+    /// Like [`Self::open_group`], for a new group whose leaders must have later epochs than this one.
+    pub fn open_group_after(
+        self: &Arc<Self>,
+        spec: GroupSpec,
+        epoch: LeaderEpoch,
+    ) -> BoxFuture<'_, Result<Opened, OpenGroupError>> {
+        Box::pin(async move {
+            let (id, is_preferred) = (spec.id, spec.replicas.first() == Some(&self.node));
+            let is_founder = !spec.is_new_member
+                && !self.storage.is_removed(id)
+                && self.stored_stage(id).await?.is_none()
+                && !self.has_lost_replica(id).await?;
+            let is_new = is_founder && self.open_log(id)?.bounds().last.is_none();
+            if is_new {
+                let seeded = seed(
+                    &self.open_log(id)?,
+                    Vote::new(epoch.get(), self.node.get()),
+                    &spec.replicas,
+                )
+                .await;
+                recovered(id, Ok(seeded))?;
+            }
+            let opened = self.open_group(spec).await?;
+            if let Some(replica) = self.groups.get(id).filter(|_| is_new && is_preferred) {
+                // If this fails, the election follows its timeout.
+                let _ = replica.group().raft.trigger().elect(false).await;
+            }
+            Ok(opened)
+        })
     }
 
     /// Waits a moment for the first leader of a group that was just opened. With this, a caller that opens thousands of new
@@ -103,6 +136,24 @@ async fn wait_forming(node: &Weak<RaftNode>, founders: &[NodeId], count: usize) 
         drop(node);
         sleep(GREETING_POLL_INTERVAL).await;
     }
+}
+
+/// Stores a vote and the first entry in an empty log, because openraft initializes a group only in term 0.
+async fn seed(log: &GroupLog, vote: Vote, replicas: &[NodeId]) -> std::io::Result<()> {
+    let stored = log
+        .vote()
+        .map(decode_vote)
+        .transpose()
+        .map_err(std::io::Error::other)?;
+    if stored.is_none_or(|stored| stored.leader_id.term < vote.leader_id.term) {
+        let (done, durable) = completion();
+        log.save_vote(encode_vote(&vote), done);
+        wait(durable).await?;
+    }
+    let first = first_append(vote, &replicas.iter().map(|id| id.get()).collect());
+    let (done, durable) = completion();
+    log.append(first.entries.iter().map(to_stored).collect(), done);
+    wait(durable).await
 }
 
 /// Returns when the log has a first entry.

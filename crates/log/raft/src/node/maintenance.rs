@@ -76,8 +76,8 @@ impl RaftNode {
             if let Err(error) = group.compact(up_to, COMPACTION_TIMEOUT).await {
                 tracing::warn!(group = %group.id, %error, "cannot purge the log; trying again later");
             } else if let Replica::Partition(partition) = &replica {
-                let log_start = partition.trimmed_to();
-                partition.cell().forget_purged(up_to, log_start);
+                let local_start = partition.cell().published().local_start;
+                partition.cell().forget_purged(up_to, local_start);
             }
         }
     }

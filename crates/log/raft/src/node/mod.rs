@@ -19,8 +19,8 @@ mod timers;
 mod wrong_clock;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flotilla_state::metadata::FormatLevel;
@@ -39,6 +39,7 @@ use self::rebuild::Parked;
 pub(crate) use self::rebuild::{Stage, decode_stage};
 use self::replacement::Replacement;
 pub use self::replication::{LedGroup, ReplicaState};
+use crate::archive::Archive;
 use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};
 use crate::group::{Activated, Activity, Exclusion, Group, GroupParts};
@@ -121,6 +122,7 @@ pub struct RaftNode {
     emptying: tokio::sync::Mutex<()>,
     group_commit: Arc<GroupCommit>,
     catch_up: Pace,
+    archive: OnceLock<Arc<dyn Archive>>,
     /// Notified when storage has found damaged replicas.
     damage: Arc<Notify>,
     failure: watch::Sender<Option<String>>,
@@ -149,6 +151,7 @@ impl RaftNode {
         let node = Arc::new(Self {
             node: identity.node,
             group_commit: Arc::default(),
+            archive: OnceLock::new(),
             catch_up: Pace::new(config.catch_up_bytes_per_second),
             config,
             groups: Arc::default(),
@@ -182,6 +185,11 @@ impl RaftNode {
 
     pub fn id(&self) -> NodeId {
         self.node
+    }
+
+    /// Sets the archive for the partitions that are opened from now on. Only the first call has an effect.
+    pub fn read_archive_from(&self, archive: Arc<dyn Archive>) {
+        self.archive.get_or_init(|| archive);
     }
 
     /// The server for connections from other nodes.
@@ -273,7 +281,9 @@ impl RaftNode {
         let (group, replica) = match spec.kind {
             GroupKind::Partition => {
                 let cell = PartitionCell::open(opened).await;
-                let cell = Arc::new(recovered(spec.id, Ok(cell))?);
+                let mut cell = recovered(spec.id, Ok(cell))?;
+                cell.archive = self.archive.get().cloned();
+                let cell = Arc::new(cell);
                 let group = self.build(log, Machine::Partition(cell.clone())).await?;
                 let partition = Partition::new(group.clone(), cell);
                 (group, Replica::Partition(partition))

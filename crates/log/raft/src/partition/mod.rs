@@ -9,6 +9,7 @@
 //! waits for the outcomes of all proposals and starts again from the applied state. An [`AppendChain`] keeps the
 //! later batches of a sender from taking the place of its rejected one.
 
+mod backup;
 mod chain;
 mod compaction;
 mod extra;
@@ -16,8 +17,10 @@ mod fencing;
 mod isolation;
 mod ledger;
 mod retention;
+mod source;
 mod terms;
 mod ticket;
+mod tiering;
 
 #[cfg(test)]
 mod compaction_test;
@@ -34,6 +37,7 @@ use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, Term, Timestamp};
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
+pub use self::backup::{Backup, Epochs};
 pub use self::chain::AppendChain;
 pub use self::compaction::{CompactionError, CompactionPlan};
 use self::extra::Extra;
@@ -44,6 +48,7 @@ pub use self::terms::AppendTerms;
 use self::terms::Step;
 use self::ticket::{Accepted, appended};
 pub use self::ticket::{Appended, Submitted, Ticket};
+pub use self::tiering::Tiering;
 use crate::group::{Group, Leadership, ProposeError, ReplicaProgress};
 use crate::machine::{PartitionCell, Published};
 use crate::opaque::Opaque;

@@ -3,15 +3,25 @@
 use flotilla_storage::GroupLog;
 use flotilla_types::{Offset, Timestamp};
 
-use super::{ReadError, Walk, find, first_kept};
+use super::{ReadError, Walk, archived, find, first_kept};
 use crate::machine::PartitionCell;
 
 /// `None` if no record is left from `offset` on.
 pub(crate) async fn first_record(
     log: &GroupLog,
     cell: &PartitionCell,
-    offset: Offset,
+    mut offset: Offset,
 ) -> Result<Option<(Offset, Timestamp)>, ReadError> {
+    offset = offset.max(cell.published().log_start);
+    while let Some(read) = archived::batches(log, cell, offset, 1).await? {
+        if let Some(first) = read.batches.first() {
+            return Ok(Some((
+                first.batch.base_offset().max(offset),
+                first.appended_at,
+            )));
+        }
+        offset = read.next_offset;
+    }
     let (published, ever) = (cell.published(), Timestamp::from_millis(0));
     let offset = match first_kept(log, cell, offset.max(published.log_start), ever).await? {
         Ok(kept) => return Ok(kept.appended_at.map(|time| (kept.offset, time))),

@@ -4,6 +4,7 @@
 //! blank entries and membership changes. A read starts at the entry from the sparse index and scans forward. A
 //! consumer that continues to read keeps a [`Cursor`] and needs no lookup.
 
+pub(crate) mod archived;
 mod compacted;
 mod first_record;
 mod scan;
@@ -13,10 +14,11 @@ use std::io;
 use bytes::Bytes;
 use flotilla_batch::{Record, RecordBatch};
 use flotilla_compute::Share;
-use flotilla_state::partition::append_time;
+use flotilla_state::partition::{PartitionState, append_time};
 use flotilla_storage::{GroupLog, LogEntry, StorageError};
 use flotilla_types::{LogIndex, Offset, Timestamp};
 
+pub(crate) use self::archived::{log_start, read};
 pub(crate) use self::compacted::batches_at;
 use self::compacted::first_kept;
 pub(crate) use self::first_record::first_record;
@@ -71,6 +73,8 @@ pub enum ReadError {
     /// This replica has not received all older records of a compacted log yet. Other replicas have them.
     #[error("this replica has not received all records yet")]
     Incomplete,
+    #[error("these records are only in the archive, which cannot be read: {0}")]
+    Archive(String),
 }
 
 impl From<io::Error> for ReadError {
@@ -85,32 +89,31 @@ impl From<io::Error> for ReadError {
     }
 }
 
-/// The offset of the first record that was appended at `oldest` or later. With `None`, returns the log start
-/// offset.
-pub(crate) async fn log_start(
+/// The offset of the first record on the disk that was appended at `oldest` or later.
+async fn local_start(
     log: &GroupLog,
     cell: &PartitionCell,
     oldest: Option<Timestamp>,
 ) -> Result<Offset, ReadError> {
-    let Published { log_start, .. } = cell.published();
+    let start = cell.published().local_start;
     let Some(oldest) = oldest else {
-        return Ok(log_start);
+        return Ok(start);
     };
     // A result for a later time cannot be used, because records before it may qualify now.
     let known = cell.oldest_kept().filter(|known| known.bound <= oldest);
     if let Some(known) = known
         && known.appended_at.is_some_and(|time| time >= oldest)
     {
-        return Ok(known.offset.max(log_start));
+        return Ok(known.offset.max(start));
     }
     let found = find_kept(log, cell, known, oldest).await;
     match found {
         Ok(kept) => {
             cell.note_oldest_kept(kept);
-            Ok(kept.offset.max(cell.published().log_start))
+            Ok(kept.offset.max(cell.published().local_start))
         }
         // Retention may have deleted the entries during the search.
-        Err(_) if cell.published().log_start > log_start => Ok(cell.published().log_start),
+        Err(_) if cell.published().local_start > start => Ok(cell.published().local_start),
         Err(error) => Err(error),
     }
 }
@@ -125,7 +128,7 @@ async fn find_kept(
 ) -> Result<OldestKept, ReadError> {
     let published = cell.published();
     let start = published
-        .log_start
+        .local_start
         .max(known.map_or(Offset::ZERO, |known| known.offset));
     let start = match first_kept(log, cell, start, oldest).await? {
         Ok(kept) => return Ok(kept),
@@ -260,8 +263,8 @@ pub(crate) fn hole_at(index: LogIndex) -> ReadError {
     )))
 }
 
-/// Reads batches from `offset` on, at least one if there is one, up to about `bytes_max`.
-pub(crate) async fn read(
+/// Like [`read`], for records on the disk.
+async fn read_local(
     log: &GroupLog,
     cell: &PartitionCell,
     from: (Offset, Option<Cursor>),
@@ -294,9 +297,10 @@ pub(crate) async fn read(
         // Only as much as is missing, because the rest would be discarded.
         let missing = scan.bytes_max.saturating_sub(scan.bytes);
         let entries = read_entries(log, range, missing.clamp(READ_BYTES_MIN, READ_BYTES_MAX)).await;
+        // The records may have left the disk since their entry was looked up.
+        check_range(offset, cell.published())?;
         if !matches!(&entries, Ok(entries) if !entries.is_empty()) {
-            // Retention may have deleted the records, or compaction has moved them.
-            check_range(offset, cell.published())?;
+            // Compaction may have moved them.
             if cell.place_of(scan.next_offset).is_some() {
                 scan.take_compacted(log, cell).await?;
                 return Ok(scan.finish(None));
@@ -329,6 +333,9 @@ pub(crate) async fn read(
             index = index.max(next);
         }
     }
+    if index > applied && scan.next_offset < published.high_watermark {
+        scan.skip_to(cell.with_state(PartitionState::restored_end));
+    }
     let next_offset = scan.next_offset;
     Ok(scan.finish(Some(Cursor {
         offset: next_offset,
@@ -351,7 +358,10 @@ pub(crate) async fn offset_at(
     timestamp: Timestamp,
 ) -> Result<Offset, ReadError> {
     let published = cell.published();
-    let mut offset = start_for(log, cell, timestamp, published).await?;
+    let mut offset = match archived::seek(log, cell, timestamp).await? {
+        Some(archived) => archived,
+        None => start_for(log, cell, timestamp, published).await?,
+    };
     let mut cursor = None;
     while offset < published.high_watermark {
         let read = read(log, cell, (offset, cursor), READ_BYTES_MAX).await?;
@@ -381,7 +391,7 @@ pub(crate) async fn offset_at(
 }
 
 fn check_range(offset: Offset, published: Published) -> Result<(), ReadError> {
-    if offset < published.log_start || offset > published.high_watermark {
+    if offset < published.local_start || offset > published.high_watermark {
         return Err(ReadError::OutOfRange {
             offset,
             log_start: published.log_start,
@@ -402,7 +412,8 @@ pub(crate) async fn find(
     offset: Offset,
 ) -> io::Result<LogIndex> {
     if let IndexBound::At(index) = cell.index_bound(offset) {
-        return Ok(index);
+        // In a restored partition, the batch before a gap may be purged.
+        return Ok(index.max(first_unpurged(log)));
     }
     let row = stored_row(log, offset).await?;
     let first = first_unpurged(log);
@@ -440,7 +451,10 @@ async fn start_for(
     if cell.place_of(compacted).is_some() {
         return Ok(compacted.max(published.log_start));
     }
-    let (mut low, mut high) = (published.log_start.max(compacted), published.high_watermark);
+    let (mut low, mut high) = (
+        published.local_start.max(compacted),
+        published.high_watermark,
+    );
     let mut start = low;
     while high.distance_from(low) > 1 {
         let middle = low.advance(high.distance_from(low) / 2);
@@ -454,7 +468,7 @@ async fn start_for(
             None => low = middle,
         }
     }
-    Ok(start.max(published.log_start))
+    Ok(start.max(published.local_start))
 }
 
 /// Reads about `bytes`, and at least one entry if the first one exists.

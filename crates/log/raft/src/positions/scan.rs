@@ -16,8 +16,8 @@ pub(crate) struct Scan {
     pub(crate) bytes: usize,
     pub(crate) bytes_max: usize,
     pub(crate) next_offset: Offset,
-    /// Some of the batches come from the compacted part of the log.
-    is_compacted: bool,
+    /// Some of the batches come from the compacted part of the log, or have had gaps in a backup.
+    has_gaps: bool,
 }
 
 /// The record batch in an entry, if it contains one.
@@ -37,7 +37,7 @@ impl Scan {
             // At least one batch is returned, regardless of the limit.
             bytes_max: bytes_max.max(1),
             next_offset: offset,
-            is_compacted: false,
+            has_gaps: false,
         }
     }
 
@@ -59,10 +59,16 @@ impl Scan {
 
     pub(crate) fn take_batch(&mut self, batch: RecordBatch) {
         if batch.end_offset() > self.next_offset {
+            self.has_gaps |= batch.has_gaps() || batch.base_offset() > self.next_offset;
             self.bytes += batch.len();
             self.next_offset = batch.end_offset();
             self.batches.push(batch.into_bytes());
         }
+    }
+
+    pub(crate) fn skip_to(&mut self, offset: Offset) {
+        self.has_gaps |= offset > self.next_offset;
+        self.next_offset = self.next_offset.max(offset);
     }
 
     /// Takes the next batches as long as the log is compacted there.
@@ -77,7 +83,7 @@ impl Scan {
             let Some(left) = batches_at(log, cell, self.next_offset, place).await? else {
                 continue;
             };
-            self.is_compacted = true;
+            self.has_gaps = true;
             for stored in left {
                 if self.is_full() {
                     return Ok(());
@@ -93,7 +99,7 @@ impl Scan {
         Batches {
             batches: self.batches,
             next_offset: self.next_offset,
-            has_gaps: self.is_compacted,
+            has_gaps: self.has_gaps,
             cursor,
         }
     }

@@ -77,6 +77,7 @@ impl CoordinatorState {
                 let now = self.not_before_sweep(*now);
                 self.commit_offsets(group, member.as_ref(), commits, now)
             }
+            CoordinatorCommand::Restore(restore) => Ok(restore.apply(self)),
             CoordinatorCommand::DeleteGroup { group } => self.delete_group(group),
             CoordinatorCommand::ForgetTopics { topics } => Ok(self.forget_topics(topics)),
             CoordinatorCommand::Service {

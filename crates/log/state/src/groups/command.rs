@@ -8,7 +8,7 @@ use super::jobs::JobCommand;
 use super::kafka::KafkaCommand;
 use super::services::ServiceCommand;
 use super::transactions::{ParticipantCommand, TransactionCommand};
-use super::{Settlement, Subscription};
+use super::{CoordinatorRestore, Settlement, Subscription};
 
 /// A command that every replica of a coordinator applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +63,8 @@ pub enum CoordinatorCommand {
     DeleteGroup {
         group: GroupId,
     },
+    /// From format level 2 on.
+    Restore(CoordinatorRestore),
     /// Removes these topics, which were deleted.
     ForgetTopics {
         topics: Vec<TopicId>,

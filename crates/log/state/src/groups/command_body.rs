@@ -12,7 +12,7 @@ use super::jobs::JobCommandBody;
 use super::kafka::KafkaCommand;
 use super::services::ServiceCommand;
 use super::transactions::{ParticipantCommand, TransactionCommand};
-use super::{CoordinatorCommand, OffsetCommit, Settlement};
+use super::{CoordinatorCommand, CoordinatorRestore, OffsetCommit, Settlement};
 use crate::{DecodeError, wire};
 
 const FORMAT: u8 = 1;
@@ -138,6 +138,8 @@ enum CommandBody {
     Transaction(#[n(0)] TransactionCommand, #[n(1)] i64),
     #[n(14)]
     Participant(#[n(0)] ParticipantCommand, #[n(1)] i64),
+    #[n(15)]
+    Restore(#[n(0)] CoordinatorRestore),
 }
 
 #[derive(Encode, Decode)]
@@ -271,6 +273,7 @@ impl CommandBody {
                 command,
                 now,
             } => Self::Service(service.to_string(), command, now.as_millis()),
+            CoordinatorCommand::Restore(restore) => Self::Restore(restore),
             CoordinatorCommand::Transaction(command, now) => {
                 Self::Transaction(command, now.as_millis())
             }
@@ -407,6 +410,7 @@ impl CommandBody {
                 command,
                 now: Timestamp::from_millis(now_ms),
             },
+            Self::Restore(restore) => CoordinatorCommand::Restore(restore),
             Self::Transaction(command, now_ms) => {
                 CoordinatorCommand::Transaction(command, Timestamp::from_millis(now_ms))
             }

@@ -20,6 +20,7 @@ use super::services::Services;
 use super::settling::Settled;
 use super::transactions::{EndedNumbers, PendingOffsets, TransactionsImage};
 use super::{CommittedOffset, CoordinatorState, Group, Member};
+use crate::image_parts::ImageParts;
 use crate::limits::{COORDINATOR_GROUPS_MAX, GROUP_MEMBERS_MAX, GROUP_OFFSETS_MAX};
 use crate::{DecodeError, wire};
 
@@ -47,6 +48,10 @@ struct StateImage {
     transactions: Option<TransactionsImage>,
     #[n(6)]
     ended: Option<EndedNumbers>,
+    #[n(7)]
+    restoring: Option<ImageParts>,
+    #[n(8)]
+    restored: Option<u64>,
 }
 
 /// All lists are sorted.
@@ -142,6 +147,8 @@ impl CoordinatorState {
             services: (self.services != Services::default()).then(|| self.services.clone()),
             transactions: TransactionsImage::new(&self.transactions),
             ended: (!self.ended.is_empty()).then(|| self.ended.clone()),
+            restoring: self.restoring.clone(),
+            restored: self.restored,
         };
         wire::encode(FORMAT, &image)
     }
@@ -173,6 +180,8 @@ impl CoordinatorState {
             services: image.services.unwrap_or_default().verify()?,
             transactions: image.transactions.unwrap_or_default().read()?,
             ended: image.ended.unwrap_or_default(),
+            restoring: image.restoring,
+            restored: image.restored,
             swept_at: image.swept_at_ms.map(Timestamp::from_millis),
         })
     }

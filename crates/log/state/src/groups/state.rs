@@ -8,6 +8,7 @@ use super::Group;
 use super::jobs::Jobs;
 use super::services::Services;
 use super::transactions::{EndedNumbers, Transactions};
+use crate::image_parts::ImageParts;
 
 /// The state of a coordinator. All replicas have the same state after the same entries. Initially it is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,6 +23,10 @@ pub struct CoordinatorState {
     pub(super) ended: EndedNumbers,
     /// The time of the last search for unused groups.
     pub(super) swept_at: Option<Timestamp>,
+    /// The image of a restore that has not arrived completely.
+    pub(super) restoring: Option<ImageParts>,
+    /// The random number of the last restore.
+    pub(super) restored: Option<u64>,
 }
 
 impl CoordinatorState {

@@ -80,6 +80,7 @@ impl MetadataState {
             } => Ok(self.finish_move(*raft_group, replicas)),
             MetadataCommand::ChangeAccess { grant, revoke } => self.change_access(grant, revoke),
             MetadataCommand::KafkaAdmin(command) => self.apply_kafka_admin(command),
+            MetadataCommand::Restore(command) => self.apply_restore(command),
             MetadataCommand::AddKey { key } => self.add_key(key),
             MetadataCommand::RemoveKey { name } => self.remove_key(name),
             MetadataCommand::RaiseFormatLevel { level, founding } => {
@@ -217,6 +218,7 @@ impl MetadataState {
         if self.topic_by_name.contains_key(name) {
             return Err(MetadataRejection::TopicExists { name: name.clone() });
         }
+        self.refuse_while_restored(name)?;
         if !(1..=TOPIC_PARTITIONS_MAX).contains(&partitions) {
             return Err(MetadataRejection::InvalidPartitionCount {
                 current: None,
@@ -291,12 +293,8 @@ impl MetadataState {
             return Err(MetadataRejection::TopicProtected { name: name.clone() });
         }
         let id = topic.id;
-        let topic = self.topics.remove(&id);
-        self.topic_by_name.remove(name);
+        let topic = self.take_topic(id);
         let raft_groups: Vec<_> = topic.iter().flat_map(Topic::raft_groups).collect();
-        for raft_group in &raft_groups {
-            self.partition_of_group.remove(raft_group);
-        }
         let change = MetadataChange::GroupsRemoved {
             topic: id,
             raft_groups,

@@ -11,7 +11,7 @@ use super::kafka_admin::KafkaAdminCommand;
 use super::quotas::{OnBehalf, QuotaUpdate};
 use super::replicas::ReplicaCommand;
 use super::work::WorkCommand;
-use super::{FormatLevel, NodeDuty, TransactionPart};
+use super::{FormatLevel, NodeDuty, RestoreCommand, TransactionPart};
 use crate::access::{AccessKey, AccessRule};
 use crate::{DecodeError, wire};
 
@@ -127,6 +127,8 @@ pub enum MetadataCommand {
     OnBehalf(Box<OnBehalf>),
     /// From format level 2 on.
     KafkaAdmin(KafkaAdminCommand),
+    /// From format level 2 on.
+    Restore(RestoreCommand),
 }
 
 impl MetadataCommand {

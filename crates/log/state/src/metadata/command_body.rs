@@ -15,7 +15,7 @@ use super::quotas::{OnBehalfBody, QuotaUpdateBody};
 use super::replicas::ReplicaCommandBody;
 use super::staging::PartImage;
 use super::work::WorkCommandBody;
-use super::{FormatLevel, MetadataCommand, NodeDuty};
+use super::{FormatLevel, MetadataCommand, NodeDuty, RestoreCommand};
 use crate::{DecodeError, wire};
 
 #[derive(Encode, Decode)]
@@ -162,6 +162,8 @@ pub(super) enum CommandBody {
     OnBehalf(#[n(0)] OnBehalfBody),
     #[n(30)]
     KafkaAdmin(#[n(0)] KafkaAdminBody),
+    #[n(31)]
+    Restore(#[n(0)] RestoreCommand),
 }
 
 impl CommandBody {
@@ -257,6 +259,7 @@ impl CommandBody {
                 revoke: rule_texts(&revoke),
             },
             MetadataCommand::KafkaAdmin(command) => Self::KafkaAdmin(KafkaAdminBody::of(command)),
+            MetadataCommand::Restore(command) => Self::Restore(command),
             MetadataCommand::AddKey { key } => Self::AddKey {
                 key: KeyImage::of(&key),
             },
@@ -372,6 +375,7 @@ impl CommandBody {
                 revoke: read_rules(WHAT, &revoke)?,
             },
             Self::KafkaAdmin(body) => MetadataCommand::KafkaAdmin(body.read(WHAT)?),
+            Self::Restore(command) => MetadataCommand::Restore(command),
             Self::AddKey { key } => MetadataCommand::AddKey {
                 key: key.read(WHAT)?,
             },

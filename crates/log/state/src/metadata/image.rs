@@ -20,7 +20,7 @@ use super::staging::{PartImage, Staged};
 use super::state::partition_id;
 use super::topic::is_same_set;
 use super::work::WorkImage;
-use super::{FormatLevel, MetadataState, Node, NodeDuty, Partition, SchemaVersion, Topic};
+use super::{FormatLevel, MetadataState, Node, NodeDuty, Partition, Restore, SchemaVersion, Topic};
 use crate::limits::{COORDINATORS, SCHEMA_VERSIONS_MAX};
 use crate::recovery::RecoveryImage;
 use crate::{DecodeError, wire};
@@ -70,6 +70,10 @@ struct StateImage {
     quotas: Option<QuotasImage>,
     #[n(21)]
     group_settings: Option<Vec<(String, GroupSettings)>>,
+    #[n(22)]
+    first_founding: Option<u64>,
+    #[n(23)]
+    restore: Option<Restore>,
 }
 
 #[derive(Encode, Decode)]
@@ -174,6 +178,8 @@ impl MetadataState {
             access: AccessImage::unless_untouched(self),
             format_level: Some(self.format_level.get()).filter(|level| *level > 0),
             founding: self.founding.map(FoundingId::get),
+            first_founding: self.first_founding.map(FoundingId::get),
+            restore: self.restore.as_deref().cloned(),
             work: WorkImage::unless_untouched(&self.work),
             recoveries: (!self.recoveries.is_empty()).then(|| recoveries.collect()),
         };
@@ -192,6 +198,8 @@ impl MetadataState {
             next_producer: ProducerId::new(image.next_producer),
             format_level: FormatLevel::new(image.format_level.unwrap_or_default()),
             founding: image.founding.map(FoundingId::new),
+            first_founding: image.first_founding.map(FoundingId::new),
+            restore: image.restore.map(Arc::new),
             ..Self::new()
         };
         for node in image.nodes {

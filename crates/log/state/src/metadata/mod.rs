@@ -24,6 +24,7 @@ mod placement;
 mod quotas;
 mod recovery;
 mod replicas;
+mod restore;
 mod staging;
 mod state;
 mod topic;
@@ -54,6 +55,7 @@ pub use placement::{
 pub use quotas::{OnBehalf, QuotaTable, QuotaUpdate};
 pub use recovery::Succession;
 pub use replicas::{ChosenReplicas, NewFactor, ReplicaCommand, Zone, Zones};
+pub use restore::{Restore, RestoreCommand, RestorePlan, RestoreScope, RestoredTopic};
 pub use staging::TransactionPart;
 pub use state::MetadataState;
 pub use topic::{Partition, SchemaVersion, Topic};

@@ -181,6 +181,12 @@ pub enum MetadataRejection {
     TooManyWorkRequests { id: WorkId },
     #[error("this cluster has {WORK_MAX} subscriptions and connectors, and that is the most")]
     TooMuchWork,
+    #[error("the cluster is not new and empty: {reason}")]
+    NotEmpty { reason: String },
+    #[error("{reason}")]
+    RestoreInvalid { reason: &'static str },
+    #[error("topic {name} cannot be created during this restore")]
+    Restoring { name: TopicName },
     #[error("topic {name} exists")]
     TopicExists { name: TopicName },
     #[error("there is no key {name}")]
@@ -228,6 +234,7 @@ impl MetadataRejection {
             Self::InvalidPartitionCount { .. }
             | Self::InvalidMove { .. }
             | Self::InvalidProducerIdCount
+            | Self::RestoreInvalid { .. }
             | Self::InvalidReplicationFactor { .. }
             | Self::NodeRemoved { .. }
             | Self::ReleaseTooOld { .. }
@@ -247,12 +254,13 @@ impl MetadataRejection {
             | Self::WorkChanged { .. }
             | Self::SchemaChanged { .. }
             | Self::TransactionInterrupted
+            | Self::NotEmpty { .. }
             | Self::TopicsChanged { .. } => ErrorCode::VersionConflict,
             Self::TopicExists { .. } => ErrorCode::TopicExists,
             Self::TopicProtected { .. } => ErrorCode::TopicProtected,
             Self::UnknownKey { .. } => ErrorCode::UnknownKey,
             Self::UnknownNode { .. } => ErrorCode::UnknownNode,
-            Self::TooManyWorkRequests { .. } => ErrorCode::Overloaded,
+            Self::Restoring { .. } | Self::TooManyWorkRequests { .. } => ErrorCode::Overloaded,
             Self::WorkExists { id } => match id.kind {
                 WorkKind::Connector => ErrorCode::ConnectorExists,
                 WorkKind::Subscription => ErrorCode::SubscriptionExists,
@@ -273,6 +281,7 @@ impl MetadataChange {
             Self::GroupsAdded { .. }
             | Self::TopicConfig { .. }
             | Self::Schema { .. }
+            | Self::Restore
             | Self::GroupsRemoved { .. } => true,
             Self::Several(changes) => changes.iter().any(Self::concerns_topics),
             Self::NodeJoined { .. }
@@ -292,7 +301,7 @@ impl MetadataChange {
     /// Whether it changes access rules, keys or quotas.
     pub(super) fn concerns_access(&self) -> bool {
         match self {
-            Self::Access => true,
+            Self::Access | Self::Restore => true,
             Self::Several(changes) => changes.iter().any(Self::concerns_access),
             Self::NodeJoined { .. }
             | Self::Node { .. }
@@ -319,6 +328,7 @@ impl MetadataChange {
             | Self::GroupsAdded { .. }
             | Self::GroupsRemoved { .. }
             | Self::Coordinators { .. }
+            | Self::Restore
             | Self::Placement { .. } => true,
             Self::Several(changes) => changes.iter().any(Self::concerns_placement),
             Self::Node { .. }
@@ -373,6 +383,8 @@ pub enum MetadataChange {
     FormatLevel,
     /// Access rules, keys or quotas have changed. Cached decisions are no longer valid.
     Access,
+    /// A step of a restore. Anything but the nodes may have changed.
+    Restore,
     /// The settings of a group have changed.
     GroupSettings,
     /// Subscriptions or connectors are different.

@@ -42,6 +42,7 @@ impl MetadataState {
 
     /// Topics keep their replication factor, even if they have fewer replicas now.
     pub fn recover(&mut self, succession: Succession) {
+        self.first_founding = self.first_founding.or(self.founding);
         self.founding = Some(succession.founding);
         // All survivors run this release.
         self.format_level = FormatLevel::CURRENT;
@@ -71,7 +72,7 @@ impl MetadataState {
 
     /// The skipped topics and Raft groups count as deleted. A survivor therefore deletes its replica of such a group, and
     /// no new topic gets it.
-    fn skip_unknown_ids(&mut self, recovery: u32) {
+    pub(super) fn skip_unknown_ids(&mut self, recovery: u32) {
         let (mut topic, mut producer) = (self.next_topic.get(), self.next_producer.get());
         for counter in [
             &mut topic,

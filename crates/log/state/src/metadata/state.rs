@@ -11,7 +11,8 @@ use flotilla_types::{
 use super::staging::Staged;
 use super::totals::Totals;
 use super::{
-    FormatLevel, GroupSettings, Node, NodeDuty, Partition, QuotaTable, Topic, WorkTable, Zones,
+    FormatLevel, GroupSettings, Node, NodeDuty, Partition, QuotaTable, Restore, Topic, WorkTable,
+    Zones,
 };
 use crate::access::{AccessKeys, AccessRules};
 use crate::limits::COORDINATORS;
@@ -44,6 +45,9 @@ pub struct MetadataState {
     pub(super) group_settings: Arc<BTreeMap<GroupId, GroupSettings>>,
     pub(super) work: Arc<WorkTable>,
     pub(super) recoveries: Vec<Arc<Recovery>>,
+    /// The founding ID before the first recovery, if there was one.
+    pub(super) first_founding: Option<FoundingId>,
+    pub(super) restore: Option<Arc<Restore>>,
     /// Derived from `topics`, as is `partition_of_group`.
     pub(super) topic_by_name: SharedMap<TopicName, TopicId>,
     pub(super) partition_of_group: SharedMap<RaftGroupId, PartitionId>,
@@ -78,6 +82,8 @@ impl MetadataState {
             group_settings: Arc::default(),
             work: Arc::default(),
             recoveries: Vec::new(),
+            first_founding: None,
+            restore: None,
             topic_by_name: SharedMap::new(),
             partition_of_group: SharedMap::new(),
         }
@@ -112,6 +118,13 @@ impl MetadataState {
     /// Distinguishes this cluster from others with the same name. `None` if it is not set yet.
     pub fn founding(&self) -> Option<FoundingId> {
         self.founding
+    }
+
+    /// Like [`Self::founding`], but a recovery from a lost majority keeps it. It says whose backups an archive has.
+    pub fn origin(&self) -> u64 {
+        self.first_founding
+            .or(self.founding)
+            .map_or(0, FoundingId::get)
     }
 
     pub fn access_rules(&self) -> &Arc<AccessRules> {
@@ -178,9 +191,10 @@ impl MetadataState {
         self.next_topic
     }
 
-    /// Whether the topic existed and was deleted. Returns false for a topic that is newer than this state.
+    /// Whether the topic existed and was deleted. Returns false for a topic that is newer than this state, or that a restore may
+    /// bring back.
     pub fn was_deleted(&self, id: TopicId) -> bool {
-        id < self.next_topic && !self.topics.contains_key(&id)
+        id < self.next_topic && !self.topics.contains_key(&id) && !self.is_restoring_cluster()
     }
 
     pub fn topic_named(&self, name: &TopicName) -> Option<&Topic> {
@@ -265,6 +279,15 @@ impl MetadataState {
     pub fn removed_group_count(&self) -> usize {
         let present = 1 + self.partition_of_group.len() + self.coordinators.len();
         (self.next_raft_group.get() as usize).saturating_sub(present)
+    }
+
+    pub(super) fn take_topic(&mut self, id: TopicId) -> Option<Topic> {
+        let topic = self.topics.remove(&id)?;
+        self.topic_by_name.remove(&topic.name);
+        for raft_group in topic.raft_groups() {
+            self.partition_of_group.remove(&raft_group);
+        }
+        Some(topic)
     }
 
     pub(super) fn totals(&self) -> Totals {

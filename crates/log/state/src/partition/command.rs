@@ -3,7 +3,7 @@
 use flotilla_batch::RecordBatch;
 use flotilla_types::{FencingToken, JobName, LeaderEpoch, Offset, SourcePosition, Timestamp};
 
-use super::{FirstSequence, IdentifiedRecord};
+use super::{ArchiveCommand, FirstSequence, IdentifiedRecord, RestoredAppend};
 use crate::transaction::{Marker, TransactionNumber};
 
 /// A command of the leader that every replica applies.
@@ -42,6 +42,10 @@ pub enum PartitionCommand {
     TransactionalAppend(TransactionalAppend),
     /// Commits or aborts a transaction, and refuses its later batches. Nodes read it from format level 2 on.
     EndTransaction(Marker),
+    /// Nodes read it from format level 2 on.
+    RestoredAppend(RestoredAppend),
+    /// Nodes read it from format level 2 on.
+    Archive(ArchiveCommand),
 }
 
 /// A transactional batch that already contains its base offset and leader epoch.

@@ -20,6 +20,8 @@
 //!                                           number u64, 1 if any first sequence is accepted or else
 //!                                           0, then the stamped record batch
 //!                                   end transaction: CBOR {0: number, 1: producer, 2: epoch, 3: commits}
+//!                                   restored append: end of the batch before it u64, then the record batch
+//!                                   archive: CBOR
 //!                                   begin compaction: CBOR {0: clean to}
 //!                                   forget message id: CBOR {0: offset}
 //!                                   rewrite: run, first offset and end offset u64, number of
@@ -40,7 +42,7 @@ use super::rewrite_body::{put_rewrite, read_rewrite, rewrite_bytes};
 use super::transactions::body as transactional;
 use super::{
     Append, FirstSequence, IdentifiedAppend, IdentifiedRecord, PartitionCommand, PositionedAppend,
-    Rewrite, RewrittenBatch, Stamp,
+    RestoredAppend, Rewrite, RewrittenBatch, Stamp,
 };
 use crate::transaction::TransactionNumber;
 use crate::{DecodeError, wire};
@@ -59,6 +61,8 @@ const KIND_RESUMED_APPEND: u8 = 10;
 const KIND_FORGET_MESSAGE_ID: u8 = 11;
 const KIND_TRANSACTIONAL_APPEND: u8 = 12;
 const KIND_END_TRANSACTION: u8 = 13;
+const KIND_RESTORED_APPEND: u8 = 14;
+const KIND_ARCHIVE: u8 = 15;
 const ENVELOPE_BYTES: usize = 10;
 /// Window and count of an identified append.
 const IDS_HEAD_BYTES: usize = 8;
@@ -131,6 +135,8 @@ impl PartitionCommand {
                 let body = transactional::marker_body(marker);
                 encode_cbor(KIND_END_TRANSACTION, body, timestamp)
             }
+            Self::RestoredAppend(append) => encode_restored(append, timestamp),
+            Self::Archive(command) => encode_cbor(KIND_ARCHIVE, command, timestamp),
             Self::Rewrite(rewrite) => encode_rewrite(rewrite, timestamp),
             Self::CloseSegment => envelope(KIND_CLOSE_SEGMENT, timestamp, 0).freeze(),
             Self::SetClockBack => envelope(KIND_SET_CLOCK_BACK, timestamp, 0).freeze(),
@@ -219,6 +225,8 @@ impl PartitionCommand {
                 Self::TransactionalAppend(transactional::read_append(body)?)
             }
             KIND_END_TRANSACTION => Self::EndTransaction(transactional::read_marker(&body)?),
+            KIND_RESTORED_APPEND => Self::RestoredAppend(RestoredAppend::read(body)?),
+            KIND_ARCHIVE => Self::Archive(wire::decode_body(WHAT, &body)?),
             KIND_REWRITE => Self::Rewrite(read_rewrite(body)?),
             KIND_CLOSE_SEGMENT if body.is_empty() => Self::CloseSegment,
             KIND_SET_CLOCK_BACK if body.is_empty() => Self::SetClockBack,
@@ -298,6 +306,10 @@ pub fn batch_bytes(entry_payload: &Bytes) -> Option<Bytes> {
             let start = ENVELOPE_BYTES + transactional::HEAD_BYTES;
             (start <= entry_payload.len()).then(|| entry_payload.slice(start..))
         }
+        KIND_RESTORED_APPEND => {
+            let start = ENVELOPE_BYTES + RestoredAppend::HEAD_BYTES;
+            (start <= entry_payload.len()).then(|| entry_payload.slice(start..))
+        }
         _ => None,
     }
 }
@@ -330,6 +342,14 @@ fn encode_stamped(kind: u8, append: &Append, timestamp: Timestamp) -> Bytes {
     let batch = append.batch.as_bytes();
     let mut out = envelope(kind, timestamp, batch.len());
     out.put_slice(batch);
+    out.freeze()
+}
+
+fn encode_restored(append: &RestoredAppend, timestamp: Timestamp) -> Bytes {
+    let body_bytes = RestoredAppend::HEAD_BYTES + append.batch.len();
+    let mut out = envelope(KIND_RESTORED_APPEND, timestamp, body_bytes);
+    out.put_u64(append.from.get());
+    out.put_slice(append.batch.as_bytes());
     out.freeze()
 }
 

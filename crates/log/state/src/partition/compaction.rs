@@ -235,6 +235,8 @@ impl PartitionState {
                 done: Some(done),
                 current: None,
             };
+            // The run has also rewritten the records that were only in the archive.
+            self.offloaded_end = Offset::ZERO;
             // The interval before the run now stands for everything that is left of the log before it.
             let mut checkpoints = self.checkpoints.iter_mut();
             if let Some(begin) = checkpoints.find(|one| one.index == done.run.begun_at) {

@@ -62,6 +62,11 @@ struct StateImage {
     compaction_run: Option<RunImage>,
     #[n(14)]
     transactions: Option<TransactionsImage>,
+    /// These two are `None` instead of 0, as before format level 2.
+    #[n(15)]
+    offloaded_end: Option<u64>,
+    #[n(16)]
+    restored_end: Option<u64>,
 }
 
 #[derive(Encode, Decode)]
@@ -188,6 +193,8 @@ impl PartitionState {
                 .map(|done| done.finished_at.as_millis()),
             compaction_run: self.compaction.current.as_ref().map(run_image),
             transactions: self.transactions.image(),
+            offloaded_end: Some(self.offloaded_end.get()).filter(|end| *end > 0),
+            restored_end: Some(self.restored_end.get()).filter(|end| *end > 0),
         };
         wire::encode(FORMAT, &image)
     }
@@ -208,6 +215,8 @@ impl PartitionState {
             now: Timestamp::from_millis(image.now_ms),
             next_offset: Offset::new(image.next_offset),
             log_start: Offset::new(image.log_start),
+            offloaded_end: Offset::new(image.offloaded_end.unwrap_or(0)),
+            restored_end: Offset::new(image.restored_end.unwrap_or(0)),
             max_timestamp: image.max_timestamp_ms.map(Timestamp::from_millis),
             producers,
             transactions: Transactions::restore(image.transactions.as_ref(), image.next_offset)?,

@@ -17,6 +17,7 @@
 //! This module does not store records, does not depend on their location, and never reads a clock.
 
 mod admission;
+mod archive;
 mod checkpoint;
 mod command;
 mod command_body;
@@ -53,6 +54,7 @@ mod state_test;
 mod test_batches;
 
 pub use admission::{Admission, FirstBatchRule, IdAdmission, PendingBatches, TransactionAdmission};
+pub use archive::{ArchiveCommand, RestoredAppend, saved_tables};
 pub use checkpoint::Checkpoint;
 pub use command::{
     Append, IdentifiedAppend, PartitionCommand, PositionedAppend, Rewrite, RewrittenBatch, Stamp,

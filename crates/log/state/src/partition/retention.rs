@@ -11,10 +11,11 @@
 //! clock can therefore neither keep a record forever nor lose it immediately. The clocks of the nodes matter: if a
 //! clock is ahead, records are hidden earlier by this difference.
 
-use flotilla_config::TopicConfig;
-use flotilla_types::{Offset, Timestamp};
+use flotilla_config::{LocalRetention, TopicConfig};
+use flotilla_types::{LogIndex, Offset, Timestamp};
 
-use super::{PartitionCommand, PartitionState};
+use super::archive::can_offload;
+use super::{Checkpoint, PartitionCommand, PartitionState};
 
 /// The next step of retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +36,60 @@ impl RetentionStep {
 }
 
 impl PartitionState {
+    /// The offset of the first record on the disks. Retained records below it are only in the archive.
+    pub fn local_start(&self) -> Offset {
+        self.offloaded_end.max(self.log_start)
+    }
+
+    /// The entry up to which the log may be purged: the newest checkpoint without readable records in or below its
+    /// interval.
+    pub fn purge_point(&self) -> Option<LogIndex> {
+        let first = self.checkpoints.front()?;
+        self.is_purgeable(first).then_some(first.index)
+    }
+
+    /// Whether the log up to this checkpoint has no readable records. What compaction has left of it is in later entries.
+    pub(super) fn is_purgeable(&self, checkpoint: &Checkpoint) -> bool {
+        match self.compacted() {
+            Some(done) => checkpoint.index <= done.run.begun_at,
+            None => checkpoint.end_offset <= self.local_start(),
+        }
+    }
+
+    /// Bytes of the record batches on the disks that count for retention.
+    pub fn retained_bytes(&self) -> u64 {
+        let closed = self
+            .retained_checkpoints()
+            .map(|checkpoint| checkpoint.bytes);
+        let open = self.open.map_or(0, |open| open.bytes);
+        closed.fold(open, u64::saturating_add)
+    }
+
+    pub(super) fn retained_checkpoints(&self) -> impl Iterator<Item = &Checkpoint> {
+        self.checkpoints
+            .iter()
+            .filter(|checkpoint| checkpoint.end_offset > self.local_start())
+    }
+
+    /// The ends of the closed intervals that may leave the disks once they are archived, in order.
+    pub fn offloadable_ends(&self, now: Timestamp, local: LocalRetention) -> Vec<Offset> {
+        let mut remaining = self.retained_bytes();
+        let due = self.retained_checkpoints().take_while(|checkpoint| {
+            remaining = remaining.saturating_sub(checkpoint.bytes);
+            let is_old = local
+                .ms
+                .is_some_and(|ms| checkpoint.appended_at < now.minus_millis(ms));
+            can_offload(self) && (is_old || local.bytes.is_some_and(|bytes| remaining >= bytes))
+        });
+        due.map(|checkpoint| checkpoint.end_offset).collect()
+    }
+
+    /// Whether the open interval must be closed, because all its records are too old for the disks.
+    pub fn is_open_interval_offloadable(&self, now: Timestamp, local: LocalRetention) -> bool {
+        let open = self.open.zip(local.ms).filter(|_| can_offload(self));
+        open.is_some_and(|(open, ms)| open.appended_at < now.minus_millis(ms))
+    }
+
     /// The next retention step at `now`, if there is one. An interval is deleted because of its age if every record
     /// in it and before it is older than `retention_ms`. It is deleted because of its size if the partition is
     /// larger than `retention_bytes`, and the remaining part still has at least this size. The newest

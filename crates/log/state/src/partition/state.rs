@@ -34,6 +34,9 @@ pub struct PartitionState {
     pub(super) now: Timestamp,
     pub(super) next_offset: Offset,
     pub(super) log_start: Offset,
+    /// See [`Self::local_start`].
+    pub(super) offloaded_end: Offset,
+    pub(super) restored_end: Offset,
     pub(super) max_timestamp: Option<Timestamp>,
     pub(super) producers: ProducerTable,
     pub(super) transactions: Transactions,
@@ -70,6 +73,8 @@ impl PartitionState {
             now: Timestamp::from_millis(0),
             next_offset: Offset::ZERO,
             log_start: Offset::ZERO,
+            offloaded_end: Offset::ZERO,
+            restored_end: Offset::ZERO,
             max_timestamp: None,
             producers: ProducerTable::default(),
             transactions: Transactions::default(),
@@ -135,6 +140,8 @@ impl PartitionState {
                 self.end_interval(index, &mut changes);
                 Outcome::SegmentClosed
             }
+            PartitionCommand::RestoredAppend(append) => append.apply(self, index, &mut changes),
+            PartitionCommand::Archive(command) => command.apply(self, &mut changes),
             PartitionCommand::SetClockBack => Outcome::ClockSet,
             PartitionCommand::BeginCompaction { clean_to } => {
                 self.begin_compaction(index, *clean_to, &mut changes)
@@ -165,9 +172,14 @@ impl PartitionState {
         open.map_or(self.next_offset, |first| first.max(self.log_start))
     }
 
-    /// Whether the partition has ever been part of a transaction.
+    /// Whether the partition may ever have been part of a transaction.
     pub fn has_transactions(&self) -> bool {
-        !self.transactions.is_empty()
+        !self.transactions.is_empty() || self.restored_end > Offset::ZERO
+    }
+
+    /// The end of the records that have come from a backup. Below it, there may be offsets without a batch.
+    pub fn restored_end(&self) -> Offset {
+        self.restored_end
     }
 
     pub fn open_transactions(&self) -> &BTreeMap<ProducerId, OpenTransaction> {
@@ -206,39 +218,9 @@ impl PartitionState {
         self.checkpoints.back()
     }
 
-    /// The entry up to which the log may be purged: the newest checkpoint without readable records in or below its
-    /// interval.
-    pub fn purge_point(&self) -> Option<LogIndex> {
-        let first = self.checkpoints.front()?;
-        self.is_purgeable(first).then_some(first.index)
-    }
-
-    /// Whether the log up to this checkpoint has no readable records. What compaction has left of it is in later entries.
-    fn is_purgeable(&self, checkpoint: &Checkpoint) -> bool {
-        match self.compacted() {
-            Some(done) => checkpoint.index <= done.run.begun_at,
-            None => checkpoint.end_offset <= self.log_start,
-        }
-    }
-
     /// The source position of the latest batch that an owner of this job has appended with one.
     pub fn source_position(&self, job: &JobName) -> Option<&SourcePosition> {
         self.owners.position(job)
-    }
-
-    /// Bytes of the record batches that count for retention.
-    pub fn retained_bytes(&self) -> u64 {
-        let closed = self
-            .retained_checkpoints()
-            .map(|checkpoint| checkpoint.bytes);
-        let open = self.open.map_or(0, |open| open.bytes);
-        closed.fold(open, u64::saturating_add)
-    }
-
-    pub(super) fn retained_checkpoints(&self) -> impl Iterator<Item = &Checkpoint> {
-        self.checkpoints
-            .iter()
-            .filter(|checkpoint| checkpoint.end_offset > self.log_start)
     }
 
     pub(super) fn producer(&self, id: ProducerId) -> Option<&KnownProducer> {
@@ -372,7 +354,12 @@ impl PartitionState {
     }
 
     /// Adds an appended batch to the open interval, and ends the interval if it is full.
-    fn add_to_interval(&mut self, index: LogIndex, batch: &RecordBatch, changes: &mut Vec<Change>) {
+    pub(super) fn add_to_interval(
+        &mut self,
+        index: LogIndex,
+        batch: &RecordBatch,
+        changes: &mut Vec<Change>,
+    ) {
         let bytes = batch.len() as u64;
         let newest = batch.max_timestamp();
         let max_timestamp = self.max_timestamp.map_or(newest, |max| max.max(newest));
@@ -449,7 +436,7 @@ impl PartitionState {
         self.message_ids.set_clock(now);
     }
 
-    fn trim_to(&mut self, log_start: Offset, changes: &mut Vec<Change>) -> Outcome {
+    pub(super) fn trim_to(&mut self, log_start: Offset, changes: &mut Vec<Change>) -> Outcome {
         if log_start > self.next_offset {
             return Outcome::Rejected(Rejection::TrimBeyondEnd {
                 next_offset: self.next_offset,
@@ -466,7 +453,7 @@ impl PartitionState {
     }
 
     /// Of the checkpoints up to which the log may be purged, keeps only the newest one.
-    fn forget_purged_checkpoints(&mut self) {
+    pub(super) fn forget_purged_checkpoints(&mut self) {
         let below = self
             .checkpoints
             .partition_point(|checkpoint| self.is_purgeable(checkpoint));

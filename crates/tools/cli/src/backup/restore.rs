@@ -1,321 +1,285 @@
-//! `restore`: checks a backup, and creates its topics. It never writes to a topic that exists.
+//! `restore`: loads a recovery point into hidden topics, and then shows all of it at once. It never writes to a topic that exists.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use clap::Args;
-use flotilla_client::{
-    Admin, Client, ClientError, Delivery, ErrorCode, GroupId, NewTopic, Offset, PartitionIndex,
-    PartitionName, Producer, ProducerConfig, ProducerRecord, TopicName,
+use bytes::Bytes;
+use flotilla_archive::{ArchiveLocation, ArchiveStore, Point, find_absent, read_blob};
+use flotilla_client::backups::{
+    Backups, BeginRestoreRequest, CancelRestoreRequest, FinishRestoreRequest, LoadMetadataRequest,
+    RestoreScope, RestoredTopic,
 };
+use flotilla_client::{Admin, ErrorCode};
 
-use super::catalog::{Catalog, SavedTopic};
-use super::record_file::RecordReader;
-use super::{Progress, blocking};
-use crate::Exit;
+use super::arguments::RestoreArgs;
+use super::format_1;
+use super::loading::{Loader, Target, parts};
+use super::progress::Progress;
+use super::selection::{Chosen, choose, find_point, is_format_2, skip_existing};
 use crate::context::Context;
 use crate::error::CommandError;
+use crate::output::Output;
+use crate::{Exit, GlobalOptions};
 
-/// With this configuration, a topic keeps all records and schemas that it can once have accepted. The saved configuration is
-/// set last, so this one also marks a topic as incomplete.
-const LOADING: [(&str, &str); 4] = [
-    ("retention_ms", "-1"),
-    ("max_record_bytes", "8388608"),
-    ("schema_compatibility", "none"),
-    ("scheduled_delay_min_ms", "31622400000"),
-];
-/// Maximum number of records whose offsets are not checked yet.
-const UNCHECKED_MAX: usize = 100_000;
+/// A step may wait for thousands of new partitions, or until the lost cluster has been silent for long enough.
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
-#[derive(Args, Clone, Debug)]
-pub struct RestoreArgs {
-    /// The directory that `backup` has written
-    directory: PathBuf,
-    /// Restore only this topic, and no access rules or quotas; can be repeated [default: all topics]
-    #[arg(long = "topic", value_name = "TOPIC", value_parser = TopicName::parse)]
-    topics: Vec<TopicName>,
-    /// Leave out the topics that exist, such as those of an interrupted restore [default: refuse the restore]
-    #[arg(long)]
-    skip_existing: bool,
-    /// The replication factor of all topics [default: as in the backup]
-    #[arg(long, value_name = "N")]
-    replication_factor: Option<u32>,
-    /// Only check the files; needs no cluster
-    #[arg(long)]
-    check: bool,
+struct Restore<'a> {
+    args: &'a RestoreArgs,
+    store: &'a ArchiveStore,
+    point: &'a Point,
+    topics: Vec<Chosen<'a>>,
+    id: u64,
 }
 
 pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit, CommandError> {
+    let Some(source) = args.from.as_ref().or(args.directory.as_ref()) else {
+        let backups = Backups::new(&context.global.admin().await?);
+        backups
+            .cancel_restore(&CancelRestoreRequest { restore_id: None })
+            .await
+            .map_err(CommandError::cluster("cancel the restore"))?;
+        context.output.note("no restore is unfinished now");
+        return Ok(Exit::Done);
+    };
+    match &ArchiveLocation::parse(source)? {
+        ArchiveLocation::Directory(path) if !is_format_2(path) => {
+            if args.at.is_some() || args.new_name.is_some() {
+                return Err(CommandError::file(format!(
+                    "{} has no backup of format 2, which --at and --as need",
+                    path.display()
+                )));
+            }
+            format_1::restore(path, &args, context).await
+        }
+        location => {
+            Box::pin(restore(
+                &ArchiveStore::open(location, &args.bucket.credentials)?,
+                &args,
+                context,
+            ))
+            .await
+        }
+    }
+}
+
+async fn restore(
+    store: &ArchiveStore,
+    args: &RestoreArgs,
+    context: Context<'_>,
+) -> Result<Exit, CommandError> {
     let Context { global, output, .. } = context;
-    let Catalog {
-        mut topics,
-        access_rules,
-        quotas,
-        gaps,
-        ..
-    } = Catalog::read(&args.directory)?;
-    let quotas = quotas.into_updates()?;
-    if let Some(name) = args
+    let point = &find_point(store, args, global.now(), output).await?;
+    let mut restore = Restore {
+        args,
+        store,
+        point,
+        topics: choose(point, args)?,
+        id: rand::random(),
+    };
+    let metadata = read_blob(store, &point.metadata.clone().unwrap_or_default()).await?;
+    let mut progress = Progress::new(output);
+    progress.gaps.unread.clone_from(&point.missing);
+    if args.check {
+        Loader {
+            store,
+            target: None,
+            progress: (&mut progress).into(),
+        }
+        .load(&restore.topics)
+        .await?;
+    } else {
+        restore
+            .leave_out_existing(&global.admin().await?, progress.output)
+            .await?;
+        let global = GlobalOptions {
+            timeout: global.timeout.max(STEP_TIMEOUT),
+            ..global.clone()
+        };
+        let backups = Backups::new(&global.admin().await?);
+        if let Err(error) = restore.load(&backups, &metadata, &mut progress).await {
+            // If this fails too, the cluster reports the unfinished restore.
+            let _ = backups
+                .cancel_restore(&CancelRestoreRequest {
+                    restore_id: Some(restore.id),
+                })
+                .await;
+            return Err(error);
+        }
+    }
+    progress.topics = restore
         .topics
         .iter()
-        .find(|name| topics.iter().all(|topic| topic.name != name.as_str()))
-    {
-        return Err(CommandError::usage(format!(
-            "the backup has no topic {name}"
-        )));
-    }
-    topics.retain(|topic| {
-        args.topics.is_empty() || args.topics.iter().any(|name| topic.name == name.as_str())
-    });
-    let client = if args.check {
-        None
+        .filter(|topic| !topic.saved.is_internal)
+        .count();
+    let has_absent_objects = progress.gaps.unread.len() > point.missing.len();
+    progress.finish(
+        if args.check { "checked" } else { "restored" },
+        global.output,
+    )?;
+    Ok(if has_absent_objects {
+        Exit::Partial
     } else {
-        Some(global.connect().await?)
-    };
-    if let Some(client) = &client {
-        remove_existing(&client.admin(), &mut topics, args.skip_existing).await?;
-    }
-    let mut progress = Progress::new(output);
-    progress.gaps = gaps.clone();
-    for topic in &topics {
-        read_topic(&args.directory, topic, &mut progress, None).await?;
-    }
-    let Some(client) = client else {
-        return progress
-            .finish("checked", global.output)
-            .map(|()| Exit::Done);
-    };
-    let mut progress = Progress::new(progress.output);
-    progress.gaps = gaps;
-    for topic in &topics {
-        restore_topic(&client, &args, topic, &mut progress).await?;
-    }
-    if args.topics.is_empty() && !access_rules.is_empty() {
-        client
-            .admin()
-            .change_access_rules(access_rules, Vec::new())
-            .await
-            .map_err(CommandError::cluster("restore the access rules"))?;
-    }
-    if args.topics.is_empty() && !quotas.is_empty() {
-        super::quotas::restore(&client.admin(), &quotas).await?;
-    }
-    progress
-        .output
-        .note("subscriptions and connectors are not restored: topics.yaml in the backup has them");
-    progress
-        .finish("restored", global.output)
-        .map(|()| Exit::Done)
+        Exit::Done
+    })
 }
 
-fn loading() -> BTreeMap<String, String> {
-    LOADING
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into()
-}
-
-async fn remove_existing(
-    admin: &Admin,
-    topics: &mut Vec<SavedTopic>,
-    may_skip: bool,
-) -> Result<(), CommandError> {
-    let exported = admin
-        .export_manifest()
-        .await
-        .map_err(CommandError::cluster("read the configuration"))?;
-    for existing in exported.manifest.topics {
-        let name = existing.name.as_str();
-        let Some(position) = topics.iter().position(|topic| topic.name == name) else {
-            continue;
-        };
-        let message = if existing.config == loading() {
-            format!(
-                "topic {name} is incomplete from an earlier restore: run `flotilla topic delete {name}`, and restore again with --skip-existing"
-            )
-        } else if may_skip {
-            topics.remove(position);
-            continue;
-        } else {
-            format!(
-                "topic {name} already exists, and nothing was restored: delete it, or use --skip-existing or --topic"
-            )
-        };
-        return Err(CommandError::Check { message });
-    }
-    Ok(())
-}
-
-/// Checks the files of a topic, and gives their records to the writer if there is one.
-async fn read_topic(
-    directory: &Path,
-    topic: &SavedTopic,
-    progress: &mut Progress<'_>,
-    mut writer: Option<&mut TopicWriter>,
-) -> Result<(), CommandError> {
-    let name = topic.name()?;
-    for (index, partition) in (0..).zip(&topic.partitions) {
-        let (path, mut count) = (topic.file(directory, index), 0);
-        let mut reader = RecordReader::open(&path, name.clone(), PartitionIndex::new(index))
-            .map_err(CommandError::cannot_read(&path))?;
-        loop {
-            let records;
-            (records, reader) = blocking(move || reader.read().map(|records| (records, reader)))
-                .await
-                .map_err(CommandError::cannot_read(&path))?;
-            let length = records.len();
-            if length == 0 {
-                break;
-            }
-            if let Some(writer) = &mut writer {
-                writer.send(count, records).await?;
-            }
-            count += length as u64;
-            progress.add(&name, length);
-        }
-        if count != partition.records {
-            let message = format!(
-                "{} is damaged: it has {count} records instead of {}",
-                path.display(),
-                partition.records
-            );
-            return Err(CommandError::Check { message });
-        }
-    }
-    progress.topics += 1;
-    Ok(())
-}
-
-async fn restore_topic(
-    client: &Client,
-    args: &RestoreArgs,
-    topic: &SavedTopic,
-    progress: &mut Progress<'_>,
-) -> Result<(), CommandError> {
-    let (admin, name) = (client.admin(), topic.name()?);
-    let failed = |what: &str| CommandError::cluster(format!("restore {what} of topic {name}"));
-    let new = NewTopic {
-        name: name.clone(),
-        partitions: Some(topic.partitions.len().try_into().unwrap_or(u32::MAX)),
-        replication_factor: args.replication_factor.or(topic.replication_factor),
-        config: loading(),
-    };
-    let hint = "--replication-factor restores into a smaller cluster";
-    admin
-        .create_topic(new)
-        .await
-        .map_err(CommandError::cluster_with_hint(
-            format!("create topic {name}"),
-            ErrorCode::NotEnoughNodes,
-            hint,
-        ))?;
-
-    let producer = client
-        .producer(ProducerConfig::default())
-        .map_err(failed("the records"))?;
-    let mut writer = TopicWriter {
-        topic: name.clone(),
-        producer,
-        unchecked: VecDeque::new(),
-    };
-    read_topic(&args.directory, topic, progress, Some(&mut writer)).await?;
-    writer.check_offsets(0).await?;
-    writer
-        .producer
-        .close()
-        .await
-        .map_err(failed("the records"))?;
-
-    for (group, offsets) in offsets_by_group(topic, &name) {
-        let group = GroupId::parse(group)
-            .map_err(|error| CommandError::file(format!("the backup is damaged: {error}")))?;
-        let outcomes = admin.commit_offsets(&group, &offsets).await;
-        let committed =
-            outcomes.and_then(|outcomes| outcomes.into_iter().try_for_each(|(_, outcome)| outcome));
-        committed.map_err(failed(&format!(
-            "the offsets that group {group} has in the partitions"
-        )))?;
-    }
-    for schema in &topic.schemas {
-        admin
-            .register_schema(&name, schema, None)
-            .await
-            .map_err(failed("a schema"))?;
-    }
-    let reset = loading()
-        .into_keys()
-        .filter(|key| !topic.config.contains_key(key))
-        .collect();
-    admin
-        .alter_topic(&name, topic.config.clone(), reset)
-        .await
-        .map_err(failed("the configuration"))?;
-    Ok(())
-}
-
-/// The offsets of groups are right only if each record gets the expected offset.
-struct TopicWriter {
-    topic: TopicName,
-    producer: Producer,
-    unchecked: VecDeque<(u64, Delivery)>,
-}
-
-impl TopicWriter {
-    async fn send(
+impl Restore<'_> {
+    async fn leave_out_existing(
         &mut self,
-        first_offset: u64,
-        records: Vec<ProducerRecord>,
+        admin: &Admin,
+        output: &mut Output,
     ) -> Result<(), CommandError> {
-        for (offset, record) in (first_offset..).zip(records) {
-            let delivery = self
-                .producer
-                .send(record)
-                .await
-                .map_err(|error| self.failed(error))?;
-            self.unchecked.push_back((offset, delivery));
-        }
-        self.check_offsets(UNCHECKED_MAX).await
-    }
-
-    /// Waits until at most `left` records are unchecked.
-    async fn check_offsets(&mut self, left: usize) -> Result<(), CommandError> {
-        while self.unchecked.len() > left
-            && let Some((expected, delivery)) = self.unchecked.pop_front()
+        for existing in admin
+            .list_topics()
+            .await
+            .map_err(CommandError::cluster("list the topics"))?
         {
-            if delivery
-                .await
-                .map_err(|error| self.failed(error))?
-                .offset
-                .get()
-                != expected
+            if let Some(position) = self
+                .topics
+                .iter()
+                .position(|topic| topic.name == existing.name.as_str())
             {
-                let message = format!(
-                    "another producer writes to topic {}: stop it, delete the topic, and restore again with --skip-existing",
-                    self.topic
-                );
-                return Err(CommandError::Check { message });
+                skip_existing(
+                    self.topics.remove(position).name,
+                    self.args.skip_existing,
+                    output,
+                )?;
             }
         }
         Ok(())
     }
 
-    fn failed(&self, error: ClientError) -> CommandError {
-        CommandError::cluster(format!("restore the records of topic {}", self.topic))(error)
+    async fn load(
+        &mut self,
+        backups: &Backups,
+        metadata: &Bytes,
+        progress: &mut Progress<'_>,
+    ) -> Result<(), CommandError> {
+        for part in parts(metadata) {
+            let request = LoadMetadataRequest {
+                restore_id: self.id,
+                part: Some(part),
+            };
+            backups
+                .load_metadata(&request)
+                .await
+                .map_err(CommandError::cluster("begin the restore"))?;
+        }
+        let target = self.begin(backups, progress.output).await?;
+        for warning in &target.begun.warnings {
+            progress.output.note(format_args!("warning: {warning}"));
+        }
+        if target.begun.has_adopted_archive {
+            progress
+                .output
+                .note("the cluster continues this archive, and reads the restored records from it");
+            progress.gaps.unread.extend(self.absent_objects().await?);
+        }
+        Loader {
+            store: self.store,
+            target: Some(&target),
+            progress: progress.into(),
+        }
+        .load(&self.topics)
+        .await?;
+        target.load_coordinators(self.point).await?;
+        let finished = backups
+            .finish_restore(&FinishRestoreRequest {
+                restore_id: self.id,
+            })
+            .await;
+        finished
+            .map(drop)
+            .map_err(CommandError::cluster("finish the restore"))
     }
-}
 
-fn offsets_by_group<'a>(
-    topic: &'a SavedTopic,
-    name: &TopicName,
-) -> BTreeMap<&'a str, BTreeMap<PartitionName, Offset>> {
-    let mut groups: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
-    for (index, partition) in (0..).zip(&topic.partitions) {
-        for (group, below) in &partition.groups {
-            let partition = PartitionName::new(name.clone(), PartitionIndex::new(index));
-            groups
-                .entry(group.as_str())
-                .or_default()
-                .insert(partition, Offset::new(*below));
+    /// Restores as much as the arguments and the cluster allow.
+    async fn begin<'a>(
+        &mut self,
+        backups: &'a Backups,
+        output: &mut Output,
+    ) -> Result<Target<'a>, CommandError> {
+        let mut scope = match (self.args.topics.is_empty(), self.point.is_selection) {
+            (false, _) => RestoreScope::Topics,
+            (true, true) => RestoreScope::TopicsAndAccess,
+            (true, false) => RestoreScope::Cluster,
+        };
+        let may_merge = self.args.from.is_none() || self.args.skip_existing;
+        loop {
+            self.topics
+                .retain(|topic| scope == RestoreScope::Cluster || !topic.saved.is_internal);
+            match backups.begin_restore(&self.request(scope)).await {
+                Ok(begun) => {
+                    return Ok(Target {
+                        backups,
+                        restore_id: self.id,
+                        begun,
+                    });
+                }
+                Err(error)
+                    if error.code() == ErrorCode::VersionConflict
+                        && scope == RestoreScope::Cluster
+                        && may_merge =>
+                {
+                    output.note(
+                        "warning: the cluster is not new and empty, so subscriptions, connectors, scheduled messages, messages of \
+                         services, transactional ids, settings of groups and the audit log are not restored",
+                    );
+                    scope = RestoreScope::TopicsAndAccess;
+                }
+                Err(error) => {
+                    let hint = "--topic and --skip-existing add topics to a cluster that is in use";
+                    return Err(CommandError::cluster_with_hint(
+                        "begin the restore",
+                        ErrorCode::VersionConflict,
+                        hint,
+                    )(error));
+                }
+            }
         }
     }
-    groups
+
+    fn request(&self, scope: RestoreScope) -> BeginRestoreRequest {
+        let topics = self.topics.iter().map(|topic| {
+            let cuts = topic
+                .saved
+                .partitions
+                .iter()
+                .filter_map(|one| one.cut.as_ref());
+            RestoredTopic {
+                id: topic.id,
+                name: topic.name.to_owned(),
+                end_offsets: cuts.map(|cut| cut.end_offset).collect(),
+            }
+        });
+        BeginRestoreRequest {
+            restore_id: self.id,
+            scope: scope.into(),
+            topics: topics.collect(),
+            replication_factor: self.args.replication_factor,
+            keeps_expired: self.args.keep_expired,
+            point_number: self.point.number,
+            point_id: self.point.id,
+            takes_over: self.args.take_over,
+            taken_at_ms: self.point.restorable.unwrap_or_default().taken_at_ms,
+        }
+    }
+
+    /// Records that stay in the archive are not downloaded, so only a listing shows that some are gone.
+    async fn absent_objects(&self) -> Result<Option<String>, CommandError> {
+        let absent = find_absent(self.store, self.point).await?;
+        let names = absent.partitions.iter().filter_map(|id| {
+            Some(format!(
+                "{}/{}",
+                self.point.topics.get(&id.topic.get())?.name,
+                id.index
+            ))
+        });
+        let names = names.collect::<Vec<_>>().join(", ");
+        Ok(absent.key.map(|key| {
+            format!(
+                "objects such as {key}; until they are back, reads of their records fail in {names}"
+            )
+        }))
+    }
 }

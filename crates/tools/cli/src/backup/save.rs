@@ -1,261 +1,237 @@
-//! `backup`: reads a running cluster.
+//! `backup`: adds a recovery point of a running cluster to a directory or a bucket.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fs::{DirBuilder, File};
-use std::io::Write;
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::Duration;
 
-use clap::Args;
-use flotilla_client::admin::{Export, Quota};
-use flotilla_client::{
-    Admin, Client, ClientError, ConsumerConfig, ErrorCode, ExportedManifest, Offset, OffsetSpec,
-    OutOfRange, PartitionIndex, PartitionName, StaleReads, TopicName, TopicSpec, Until,
+use flotilla_archive::{
+    ArchiveLocation, ArchiveStore, Point, Round, Source, Writer, WriterConfig, find_absent, points,
+    sweep,
 };
+use flotilla_client::backups::{
+    Backups, Cut, ReadStoredRequest, ReadStoredResponse, TakeCutRequest,
+};
+use flotilla_client::{Admin, ClientError, ErrorCode};
+use flotilla_types::ErrorChain;
+use futures::future::BoxFuture;
+use tokio::time::sleep;
 
-use super::catalog::{Catalog, FORMAT, SavedPartition, SavedTopic};
-use super::quotas::SavedQuotas;
-use super::record_file::RecordWriter;
-use super::{Progress, blocking};
+use super::arguments::BackupArgs;
+use super::format_1;
+use super::progress::Progress;
+use super::selection::is_format_2;
 use crate::context::Context;
 use crate::error::CommandError;
 use crate::{Exit, manifests};
 
-const POLL_MAX: usize = 4_096;
+/// What still cannot be read after this many further cuts is left out.
+const RETRIES_MAX: u32 = 4;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const MEMORY_BYTES: usize = 128 << 20;
 
-#[derive(Args, Clone, Debug)]
-pub struct BackupArgs {
-    /// The directory to write; it must not exist
-    directory: PathBuf,
-    /// Save only this topic; can be repeated [default: all topics]
-    #[arg(long = "topic", value_name = "TOPIC", value_parser = TopicName::parse)]
-    topics: Vec<TopicName>,
+/// Reads from the cluster, and shows the progress.
+struct Cluster<'a> {
+    backups: Backups,
+    names: BTreeMap<u64, String>,
+    progress: Mutex<Progress<'a>>,
 }
-
-/// The committed offset of each group.
-type Offsets = BTreeMap<String, Offset>;
 
 pub(crate) async fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, CommandError> {
-    // A backup has its own warnings.
-    let saved = Box::pin(save(args, context));
-    StaleReads::default().observe(saved).await
+    let location = ArchiveLocation::parse(&args.directory)?;
+    let empty = match &location {
+        ArchiveLocation::Directory(path) if !is_format_2(path) => Some(require_empty(path)?),
+        _ => None,
+    };
+    if args.format == Some(1) {
+        let directory =
+            empty.ok_or_else(|| CommandError::usage("format 1 needs a new or empty directory"))?;
+        return format_1::save(directory, &args, context).await;
+    }
+    let admin = context.global.admin().await?;
+    match (
+        Backups::new(&admin).take_cut(&TakeCutRequest {}).await,
+        empty,
+    ) {
+        (Ok(cut), _) => Box::pin(save(&args, &location, &admin, cut, context)).await,
+        (Err(error), Some(directory)) if args.format.is_none() && needs_format_1(&error) => {
+            context.output.note(format_args!(
+                "warning: writing format 1 instead of a complete backup: {error}"
+            ));
+            format_1::save(directory, &args, context).await
+        }
+        (Err(error), _) => Err(CommandError::cluster("read the cluster")(error)),
+    }
 }
 
-async fn save(args: BackupArgs, context: Context<'_>) -> Result<Exit, CommandError> {
-    let Context { global, output, .. } = context;
-    let (client, began_at) = (global.connect().await?, global.now().to_rfc_3339());
-    let admin = client.admin();
-    let (mut progress, mut topics) = (Progress::new(output), Vec::new());
-    // Offsets are read before records. After a restore, a group then repeats records and skips none.
-    let mut offsets = committed_offsets(&admin, &mut progress.gaps.unread)
-        .await
-        .map_err(CommandError::cluster("read the offsets of the groups"))?;
-    let Export {
-        exported, quotas, ..
-    } = configuration(&admin, &args, &mut progress.gaps.unread).await?;
-    let specs = choose(&exported.manifest.topics, &args.topics)?;
-    let access_rules = admin
-        .list_access_rules()
-        .await
-        .map_err(CommandError::cluster("read the access rules"))?;
-    begin(&args.directory, &exported, quotas.as_deref())?;
-    for (number, spec) in specs.into_iter().enumerate() {
-        let schemas = admin
-            .list_schemas(&spec.name)
-            .await
-            .map_err(CommandError::cluster(format!(
-                "read the schemas of topic {}",
-                spec.name
-            )))?;
-        let mut topic = SavedTopic {
-            name: spec.name.to_string(),
-            number,
-            replication_factor: spec.replication_factor,
-            config: spec.config.clone(),
-            schemas: schemas.into_iter().map(|version| version.schema).collect(),
-            partitions: Vec::new(),
-        };
-        let unreachable = unreachable_partitions(&admin, &spec.name).await;
-        for index in 0..spec.partitions.unwrap_or(1) {
-            let name = PartitionName::new(spec.name.clone(), PartitionIndex::new(index));
-            let (offsets, path) = (
-                offsets.remove(&name).unwrap_or_default(),
-                topic.file(&args.directory, index),
-            );
-            let source = (!unreachable.contains(&name.partition)).then_some(&client);
-            let saved = save_partition(source, &name, &offsets, &path, &mut progress);
-            topic.partitions.push(saved.await?);
+fn needs_format_1(error: &ClientError) -> bool {
+    error.missing_majority().is_some()
+        || matches!(
+            error.code(),
+            ErrorCode::PermissionDenied | ErrorCode::ConfigInvalid
+        )
+}
+
+fn require_empty(path: &Path) -> Result<&Path, CommandError> {
+    let mut entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    if path.is_file() || entries.any(|entry| entry.file_name() != "lost+found") {
+        return Err(CommandError::Occupied {
+            name: path.display().to_string(),
+        });
+    }
+    Ok(path)
+}
+
+async fn save(
+    args: &BackupArgs,
+    location: &ArchiveLocation,
+    admin: &Admin,
+    mut cut: Cut,
+    context: Context<'_>,
+) -> Result<Exit, CommandError> {
+    select(&mut cut, args)?;
+    let store = ArchiveStore::open(location, &args.bucket.credentials)?;
+    if let ArchiveLocation::Directory(path) = location {
+        // It marks the directory, so that the command can continue after an interruption.
+        std::fs::create_dir_all(path.join(points::FOLDER))
+            .map_err(CommandError::cannot_write(path))?;
+    }
+    let retention = args.keep.unwrap_or(Duration::MAX);
+    let config = WriterConfig {
+        interval: None,
+        retention,
+        memory_bytes: MEMORY_BYTES,
+        is_selection: !args.topics.is_empty(),
+    };
+    let mut writer = Writer::open(store.clone(), config, &cut).await?;
+    if let Some(last) = writer.last() {
+        writer.repair(&find_absent(&store, last).await?);
+    }
+    let names = cut
+        .topics
+        .iter()
+        .map(|topic| (topic.id, topic.name.clone()))
+        .collect();
+    let cluster = Cluster {
+        backups: Backups::new(admin),
+        names,
+        progress: Progress::new(context.output).into(),
+    };
+    let mut retries = 0;
+    loop {
+        match writer.write(&cut, &cluster, retries == RETRIES_MAX).await? {
+            Round::Saved => break,
+            // The same cut, so that the backup ends even if producers are faster.
+            Round::Unfinished => continue,
+            Round::Incomplete(_) => retries += 1,
         }
-        topics.push(topic);
+        sleep(RETRY_DELAY).await;
+        cut = cluster
+            .backups
+            .take_cut(&TakeCutRequest {})
+            .await
+            .map_err(CommandError::cluster("read the cluster"))?;
+        select(&mut cut, args)?;
+    }
+    drop(cluster);
+    let point = writer.last().expect("invariant: a point was written");
+    if let Some(keep) = args.keep.filter(|_| point.missing.is_empty()) {
+        sweep(
+            &store,
+            point,
+            point
+                .written_at_ms
+                .saturating_sub_unsigned(keep.as_millis() as u64),
+        )
+        .await?;
+    }
+    if let ArchiveLocation::Directory(path) = location {
+        write_summaries(path, admin, point).await?;
+    }
+    report(point, context)
+}
+
+fn select(cut: &mut Cut, args: &BackupArgs) -> Result<(), CommandError> {
+    if args.topics.is_empty() {
+        return Ok(());
+    }
+    cut.topics.retain(|topic| {
+        !topic.is_internal && args.topics.iter().any(|name| name.as_str() == topic.name)
+    });
+    match args
+        .topics
+        .iter()
+        .find(|name| cut.topics.iter().all(|topic| topic.name != name.as_str()))
+    {
+        Some(name) => Err(CommandError::usage(format!(
+            "topic {name} does not exist, or is internal"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// For people and scripts, and so that an earlier release names the format. A restore needs neither file.
+async fn write_summaries(
+    directory: &Path,
+    admin: &Admin,
+    point: &Point,
+) -> Result<(), CommandError> {
+    let export = admin
+        .export()
+        .await
+        .map_err(CommandError::cluster("read the configuration"))?;
+    let summary = serde_json::json!({"format": points::FORMAT, "point": point.number, "unread": point.missing});
+    let topics = manifests::write_yaml(&export.exported, export.quotas.as_deref());
+    for (name, text) in [
+        ("topics.yaml", topics),
+        ("backup.json", format!("{summary:#}\n")),
+    ] {
+        let path = directory.join(name);
+        std::fs::write(&path, text).map_err(CommandError::cannot_write(&path))?;
+    }
+    Ok(())
+}
+
+fn report(point: &Point, context: Context<'_>) -> Result<Exit, CommandError> {
+    let mut progress = Progress::new(context.output);
+    for topic in point.topics.values().filter(|topic| !topic.is_internal) {
         progress.topics += 1;
+        progress.records += topic
+            .partitions
+            .iter()
+            .flat_map(|one| &one.index)
+            .map(|entry| entry.record_count)
+            .sum::<u64>();
     }
-    progress.gaps.may_be_behind = StaleReads::so_far().map(|missing| missing.to_string());
-    let is_complete = progress.gaps.unread.is_empty();
-    Catalog {
-        format: FORMAT,
-        cluster_id: exported.cluster_id,
-        began_at,
-        topics,
-        access_rules,
-        quotas: SavedQuotas::of(quotas.iter().flatten()),
-        gaps: progress.gaps.clone(),
-    }
-    .write(&args.directory)?;
-    progress.output.note("a backup has no scheduled messages, messages of services, progress of subscriptions and connectors, keys or secrets");
-    progress.finish("saved", global.output)?;
-    Ok(if is_complete {
+    progress.gaps.unread.clone_from(&point.missing);
+    progress.finish("saved", context.global.output)?;
+    Ok(if point.missing.is_empty() {
         Exit::Done
     } else {
         Exit::Partial
     })
 }
 
-async fn configuration(
-    admin: &Admin,
-    args: &BackupArgs,
-    unread: &mut Vec<String>,
-) -> Result<Export, CommandError> {
-    let export = admin.export().await;
-    let export = export.map_err(CommandError::cluster("read the configuration"))?;
-    if export.is_partial && args.topics.is_empty() {
-        unread.push(
-            "the topics, subscriptions and connectors that the caller may not describe".to_owned(),
-        );
-    }
-    Ok(export)
-}
-
-fn choose<'a>(
-    all: &'a [TopicSpec],
-    names: &[TopicName],
-) -> Result<Vec<&'a TopicSpec>, CommandError> {
-    match names
-        .iter()
-        .find(|name| all.iter().all(|spec| spec.name != **name))
-    {
-        Some(name) => {
-            let claim = format!(
-                "topic {name} does not exist, or is internal, or the caller may not describe it"
-            );
-            Err(match StaleReads::so_far() {
-                Some(missing) => CommandError::cluster("save")(missing.doubt(claim).into()),
-                None => CommandError::usage(claim),
-            })
-        }
-        None => Ok(all
-            .iter()
-            .filter(|spec| names.is_empty() || names.contains(&spec.name))
-            .collect()),
-    }
-}
-
-/// Creates the directory, which only its owner can read, and the topics file with the subscriptions and connectors.
-fn begin(
-    directory: &Path,
-    exported: &ExportedManifest,
-    quotas: Option<&[Quota]>,
-) -> Result<(), CommandError> {
-    DirBuilder::new()
-        .mode(0o700)
-        .create(directory)
-        .map_err(CommandError::cannot_create(directory))?;
-    let path = directory.join("topics.yaml");
-    let written = File::create_new(&path).and_then(|mut file| {
-        file.write_all(manifests::write_yaml(exported, quotas).as_bytes())?;
-        file.sync_all()
-    });
-    written.map_err(CommandError::cannot_write(&path))
-}
-
-async fn committed_offsets(
-    admin: &Admin,
-    unread: &mut Vec<String>,
-) -> Result<HashMap<PartitionName, Offsets>, ClientError> {
-    let mut offsets: HashMap<_, Offsets> = HashMap::new();
-    let groups = admin.list_groups().await?;
-    if StaleReads::so_far().is_some_and(|missing| missing.is_incomplete) {
-        unread.push("the groups whose coordinators have no reachable replica".to_owned());
-    }
-    for summary in groups {
-        let committed = match admin.committed_offsets(&summary.group, &[]).await {
-            Err(error) if error.code() == ErrorCode::UnknownGroup => continue,
-            Err(error) if error.missing_majority().is_some() => {
-                unread.push(format!("the offsets of group {}", summary.group));
-                continue;
-            }
-            committed => committed?,
-        };
-        for one in committed {
-            offsets
-                .entry(one.name)
-                .or_default()
-                .insert(summary.group.to_string(), one.offset);
-        }
-    }
-    Ok(offsets)
-}
-
-/// The partitions without any reachable replica. Other errors show when a partition is read.
-async fn unreachable_partitions(admin: &Admin, topic: &TopicName) -> BTreeSet<PartitionIndex> {
-    let listed = admin.list_offsets(topic, &[], OffsetSpec::Earliest).await;
-    let listed = listed.unwrap_or_default().into_iter();
-    let is_lost = |error: &ClientError| error.missing_majority().is_some();
-    let lost = listed.filter(|one| one.offset.as_ref().is_err_and(is_lost));
-    lost.map(|one| one.partition).collect()
-}
-
-/// Without a client, the partition is saved as empty and noted as unread.
-async fn save_partition(
-    client: Option<&Client>,
-    name: &PartitionName,
-    offsets: &Offsets,
-    path: &Path,
-    progress: &mut Progress<'_>,
-) -> Result<SavedPartition, CommandError> {
-    let failed = || CommandError::cluster(format!("read partition {name}"));
-    // Retention can delete records while they are read.
-    let config = ConsumerConfig {
-        until: Until::HighWatermark,
-        out_of_range: OutOfRange::Earliest,
-        ..ConsumerConfig::default()
-    };
-    let consumer = client.map(|client| client.consumer(config)).transpose();
-    let mut consumer = consumer.map_err(failed())?;
-    if let Some(consumer) = &mut consumer {
-        consumer.assign(&name.topic, name.partition, OffsetSpec::Earliest);
-    }
-    let mut writer = RecordWriter::create(path).map_err(CommandError::cannot_write(path))?;
-    let mut saved = SavedPartition {
-        records: 0,
-        groups: offsets.keys().map(|group| (group.clone(), 0)).collect(),
-    };
-    loop {
-        let polled = match &mut consumer {
-            Some(consumer) => Some(consumer.poll(POLL_MAX).await),
-            None => None,
-        };
-        let records = match polled {
-            Some(Ok(records)) => records,
-            Some(Err(error)) if error.missing_majority().is_none() => return Err(failed()(error)),
-            Some(Err(_)) | None => {
-                let part = format!("records of partition {name}, which has no reachable replica");
-                progress.gaps.unread.push(part);
-                Vec::new()
-            }
-        };
-        if records.is_empty() {
-            blocking(|| writer.finish())
+impl Source for Cluster<'_> {
+    fn read(
+        &self,
+        request: ReadStoredRequest,
+    ) -> BoxFuture<'_, Result<ReadStoredResponse, String>> {
+        Box::pin(async move {
+            let read = self
+                .backups
+                .read_stored(&request)
                 .await
-                .map_err(CommandError::cannot_write(path))?;
-            return Ok(saved);
-        }
-        saved.records += records.len() as u64;
-        for (below, offset) in saved.groups.values_mut().zip(offsets.values()) {
-            *below += records.partition_point(|record| record.offset < *offset) as u64;
-        }
-        progress.add(&name.topic, records.len());
-        writer = blocking(move || writer.write(&records).map(|()| writer))
-            .await
-            .map_err(CommandError::cannot_write(path))?;
+                .map_err(|error| ErrorChain(&error).to_string())?;
+            if let (Ok(mut progress), Some(name)) =
+                (self.progress.lock(), self.names.get(&request.topic_id))
+            {
+                progress.add(
+                    name,
+                    read.next_offset.saturating_sub(request.offset) as usize,
+                );
+            }
+            Ok(read)
+        })
     }
 }

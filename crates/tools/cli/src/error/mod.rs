@@ -5,6 +5,7 @@ mod input;
 use std::io;
 use std::path::Path;
 
+use flotilla_archive::ArchiveError;
 use flotilla_client::{ClientError, QuotaKind};
 use flotilla_types::{ErrorChain, ErrorCode};
 
@@ -34,6 +35,9 @@ pub(crate) enum CommandError {
     /// A file that would be overwritten.
     #[error("the file {name} already exists")]
     Exists { name: String },
+    /// A directory with files that the command does not continue.
+    #[error("{name} already exists, and has other files than backups of format 2")]
+    Occupied { name: String },
     /// A file that cannot be written.
     #[error("cannot write {name}")]
     Save {
@@ -61,6 +65,16 @@ pub(crate) enum CommandError {
     Check { message: String },
     #[error("interrupted")]
     Interrupted,
+}
+
+impl From<ArchiveError> for CommandError {
+    fn from(error: ArchiveError) -> Self {
+        let message = error.to_string();
+        match error {
+            ArchiveError::Invalid(_) => Self::Usage { message },
+            _ => Self::Check { message },
+        }
+    }
 }
 
 impl CommandError {
@@ -133,7 +147,7 @@ impl CommandError {
                 _ => Exit::of(source.code()),
             },
             Self::Usage { .. } | Self::File { .. } => Exit::Usage,
-            Self::Exists { .. } => Exit::Conflict,
+            Self::Exists { .. } | Self::Occupied { .. } => Exit::Conflict,
             Self::Input { .. }
             | Self::Read { .. }
             | Self::Save { .. }
@@ -159,7 +173,7 @@ impl CommandError {
             Self::Usage { .. } => "USAGE",
             Self::Input { .. } => "INPUT_MALFORMED",
             Self::File { .. } => "FILE_INVALID",
-            Self::Exists { .. } => "FILE_EXISTS",
+            Self::Exists { .. } | Self::Occupied { .. } => "FILE_EXISTS",
             Self::Read { .. } | Self::Save { .. } | Self::Write(_) => "IO",
             Self::Check { .. } => "CHECK_FAILED",
             Self::Interrupted => "INTERRUPTED",
@@ -186,6 +200,7 @@ impl CommandError {
                 .or_else(|| hint::of(source.code())),
             Self::Usage { .. } => Some("--help shows the arguments"),
             Self::Exists { .. } => Some("--force overwrites the file"),
+            Self::Occupied { .. } => Some("use a new or empty directory"),
             Self::Input { .. } => Some("--on-error skip skips invalid lines"),
             Self::File { .. }
             | Self::Read { .. }
@@ -202,6 +217,7 @@ impl CommandError {
             Self::Usage { .. }
             | Self::File { .. }
             | Self::Exists { .. }
+            | Self::Occupied { .. }
             | Self::Input { .. }
             | Self::Read { .. } => true,
             Self::Save { .. } | Self::Write(_) | Self::Check { .. } | Self::Interrupted => false,
@@ -214,6 +230,7 @@ impl CommandError {
             Self::Usage { .. }
             | Self::File { .. }
             | Self::Exists { .. }
+            | Self::Occupied { .. }
             | Self::Input { .. }
             | Self::Read { .. }
             | Self::Save { .. }

@@ -6,15 +6,16 @@ use flotilla_batch::RecordBatch;
 use flotilla_local::{LogOffsets, PartitionReader, ReadLimits, ReadResult};
 use flotilla_net::memory::{Lease, budget};
 use flotilla_protocol::ApiError;
-use flotilla_raft::{Batches, Cursor, Ends, Isolation, Leadership, Partition};
+use flotilla_raft::{Batches, Cursor, Ends, Isolation, Leadership, Partition, Tiering};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::Offset;
-use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Shared};
+use futures::{FutureExt, TryFutureExt};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::ahead::{Ahead, AheadPlan, held_bytes_max};
 use super::memory::{ReadMemory, bytes_of};
@@ -44,6 +45,8 @@ pub(crate) struct LocalReader {
     /// The end for this reader when it was opened. This replica may not have all records up to it yet.
     log_end: Offset,
     ahead: Option<(Ahead, SemaphorePermit<'static>)>,
+    /// Ends when the archive has delivered the next batches, or has failed.
+    download: Option<Shared<BoxFuture<'static, Result<(), ApiError>>>>,
     memory: ReadMemory,
     has_read: bool,
     seen: Seen,
@@ -82,6 +85,7 @@ impl LocalReader {
             isolation: options.isolation,
             log_end: span.log_end,
             ahead: None,
+            download: None,
             has_read: false,
         }
     }
@@ -102,7 +106,7 @@ impl LocalReader {
         let start = self.position;
         let is_copy = majority::missing(&self.node, self.located.group).is_some();
         let mut batches = Vec::new();
-        if limits.bytes_max > 0 {
+        if limits.bytes_max > 0 && !self.awaits_archive()? {
             if self.position < here_end {
                 batches = self.next_batches(limits, log_start).await?.batches;
             } else if !is_copy {
@@ -130,6 +134,36 @@ impl LocalReader {
             },
             is_copy,
         })
+    }
+
+    fn is_in_archive(&self) -> bool {
+        Tiering(&self.partition)
+            .offloaded()
+            .contains(&self.position)
+    }
+
+    /// Starts the download of the next batches if they need one. The caller's other partitions must not wait for it.
+    fn awaits_archive(&mut self) -> Result<bool, ApiError> {
+        if self.download.is_none() && self.is_in_archive() {
+            self.ahead = None;
+            let mut download = Tiering(&self.partition)
+                .download(self.position)
+                .map_err(errors::from_read);
+            if let Some(done) = unconstrained(&mut download).now_or_never() {
+                return done.map(|()| false);
+            }
+            let task = AbortOnDropHandle::new(tokio::spawn(download));
+            // Without its task, the read itself downloads the batches.
+            self.download = Some(task.map(|done| done.unwrap_or(Ok(()))).boxed().shared());
+        }
+        let Some(download) = self.download.take() else {
+            return Ok(false);
+        };
+        if let Some(done) = unconstrained(download.clone()).now_or_never() {
+            return done.map(|()| false);
+        }
+        self.download = Some(download);
+        Ok(true)
     }
 
     /// Repeats the checks of a new fetch. They also apply to batches that were read in advance.
@@ -178,7 +212,7 @@ impl LocalReader {
         if self.position >= self.isolation.end(&self.partition) {
             // A reader can stay at the end for ever. Others need its permits.
             self.ahead = None;
-        } else if self.has_read && is_large && self.ahead.is_none() {
+        } else if self.has_read && is_large && self.ahead.is_none() && !self.is_in_archive() {
             // Not after the first read, because many readers are used only once.
             self.read_ahead(limits.bytes_target, read_bytes, log_start);
         }
@@ -250,13 +284,16 @@ impl PartitionReader for LocalReader {
 
     fn changed(&self) -> BoxFuture<'static, ()> {
         let (partition, position) = (self.partition.clone(), self.position);
-        let isolation = self.isolation;
+        let (isolation, download) = (self.isolation, self.download.clone());
         let Seen {
             mut metadata,
             leadership,
             trimmed_to,
         } = self.seen.clone();
         Box::pin(async move {
+            if let Some(download) = download {
+                return download.map(drop).await;
+            }
             tokio::select! {
                 biased;
                 () = isolation.wait_readable(&partition, position) => {}

@@ -4,7 +4,6 @@
 //! Only the leader works. If it fails, the next one continues where the log ends.
 
 mod newest;
-mod source;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,8 +19,8 @@ use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::newest::NewestOffsets;
-use self::source::Source;
-use super::{AppendError, Partition};
+use super::source::Source;
+use super::{AppendError, Partition, Tiering};
 use crate::blocking::blocking;
 use crate::group::ProposeError;
 use crate::positions;
@@ -83,9 +82,10 @@ impl Partition {
         self.cell.with_state(|state| state.compacted().copied())
     }
 
-    /// Whether this replica lacks records that compaction has moved, because it has not received them yet.
+    /// Whether this replica lacks records that compaction has moved, because it has not received them yet, or cannot tell yet
+    /// whether those before its log were deleted or moved to the archive.
     pub fn lacks_records(&self) -> bool {
-        self.cell.lacks_records()
+        self.cell.lacks_records() || self.cell.archive.is_some() && Tiering(self).is_start_unknown()
     }
 
     /// Removes records with a newer record of the same key, and old tombstones. Only the leader can do this. The call takes

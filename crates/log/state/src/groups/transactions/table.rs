@@ -80,6 +80,14 @@ impl Transactions {
         ids.filter_map(|id| self.ids.get_key_value(id))
     }
 
+    /// Grows with every verdict.
+    pub fn verdict_count(&self) -> u64 {
+        let open = self
+            .unfinished()
+            .filter(|(_, known)| matches!(known.phase, TransactionPhase::Open(_)));
+        self.count - open.count() as u64
+    }
+
     /// The verdict for a participant that still waits for one. `None` while the transaction is open.
     ///
     /// All participants of a finished transaction have its marker. If one of them waits nevertheless, it has received a

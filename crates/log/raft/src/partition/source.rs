@@ -1,11 +1,11 @@
-//! Reads the records of a partition for its compaction, without those that are aborted.
+//! Reads the records of a partition for its compaction or for a backup, without those that are aborted.
 
-use flotilla_state::partition::{RewrittenBatch, append_time};
+use flotilla_state::partition::{PartitionState, RewrittenBatch, append_time};
 use flotilla_storage::GroupLog;
 use flotilla_types::{Defect, LogIndex, Offset, Timestamp};
 
 use crate::machine::{PartitionCell, PurgeCount};
-use crate::positions::{ReadError, batch_of, batches_at, find, hole_at, read_entries};
+use crate::positions::{ReadError, archived, batch_of, batches_at, find, hole_at, read_entries};
 
 /// Bytes of entries that are read at a time.
 const READ_BYTES: usize = 2 << 20;
@@ -53,7 +53,12 @@ impl<'a> Source<'a> {
                     let batches = batches_at(self.log, self.cell, self.offset, place).await?;
                     batches.map(|batches| self.wanted(batches, place.end))
                 }
-                None => self.read_log().await?,
+                None => {
+                    match archived::batches(self.log, self.cell, self.offset, READ_BYTES).await? {
+                        Some(read) => Some(self.wanted(read.batches, read.next_offset)),
+                        None => self.read_log().await?,
+                    }
+                }
             };
             let Some(batches) = batches else { continue };
             match self.without_aborted(batches, purges).await? {
@@ -91,7 +96,7 @@ impl<'a> Source<'a> {
         batches
     }
 
-    /// The batches of the next entries. `None` if these were deleted.
+    /// The batches of the next entries. `None` if these have left the log.
     async fn read_log(&mut self) -> Result<Option<Vec<RewrittenBatch>>, ReadError> {
         let Some(applied) = self.cell.published().applied else {
             return Err(hole_at(LogIndex::new(0)));
@@ -100,12 +105,20 @@ impl<'a> Source<'a> {
             Some(next) => next,
             None => find(self.log, self.cell, self.offset).await?,
         };
+        let restored_end = self.cell.with_state(PartitionState::restored_end);
+        if first > applied && self.offset < restored_end {
+            self.offset = restored_end;
+            return Ok(None);
+        }
         let entries = read_entries(self.log, first..applied.next(), READ_BYTES).await;
         let last = entries.iter().flatten().last().map(|entry| entry.id.index);
+        if self.cell.published().local_start > self.offset
+            || self.cell.place_of(self.offset).is_some()
+        {
+            self.next = None;
+            return Ok(None);
+        }
         let Some(last) = last else {
-            if self.cell.published().log_start > self.offset {
-                return Ok(None);
-            }
             return Err(entries.map_or_else(ReadError::from, |_| hole_at(first)));
         };
         let mut batches = Vec::new();
@@ -113,8 +126,11 @@ impl<'a> Source<'a> {
             if !self.cell.is_rejected(entry.id.index)
                 && let Some(batch) = batch_of(&entry)?
                 && batch.end_offset() > self.offset
-                && batch.base_offset() < self.until
             {
+                if batch.base_offset() >= self.until {
+                    self.offset = self.offset.max(self.until);
+                    break;
+                }
                 self.offset = batch.end_offset();
                 let appended_at = append_time(&entry.payload);
                 batches.push(RewrittenBatch {

@@ -9,8 +9,8 @@ use flotilla_client::TopicName;
 use serde::{Deserialize, Serialize};
 
 use super::quotas::SavedQuotas;
+use crate::backup::progress::Gaps;
 use crate::error::CommandError;
-use crate::output::Output;
 
 const FILE_NAME: &str = "backup.json";
 /// The version of this file and of the files of records.
@@ -27,30 +27,6 @@ pub(super) struct Catalog {
     pub quotas: SavedQuotas,
     #[serde(flatten)]
     pub gaps: Gaps,
-}
-
-/// What a backup may lack because a majority was missing. Releases that do not know these fields ignore them.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Gaps {
-    /// Why newer records and changes may be missing.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub may_be_behind: Option<String>,
-    /// What could not be read. Such a partition has the records that were read before the error, usually none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unread: Vec<String>,
-}
-
-impl Gaps {
-    pub(super) fn warn(&self, output: &mut Output) {
-        if let Some(reason) = &self.may_be_behind {
-            output.note(format_args!(
-                "warning: the backup was read from copies, and may lack the newest records and changes: {reason}"
-            ));
-        }
-        for part in &self.unread {
-            output.note(format_args!("warning: the backup lacks {part}"));
-        }
-    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,0 +1,45 @@
+//! The calls from which backups are made, and those that restore them. The archive of the cluster uses the same ones as
+//! `flotilla backup`.
+
+mod adoption;
+mod calls;
+mod cut;
+mod link;
+mod loading;
+mod restore;
+mod sample;
+mod stored;
+
+use std::sync::Arc;
+
+use flotilla_protocol::ApiError;
+use flotilla_types::ErrorCode;
+
+pub(crate) use self::cut::take_cut;
+pub(crate) use self::link::probe_nodes;
+use crate::api::transactions::TransactionService;
+use crate::core::archive::LEVEL;
+use crate::core::call::ApiService;
+use crate::core::node::Node;
+
+pub(crate) struct BackupService {
+    node: Arc<Node>,
+    transactions: Arc<TransactionService>,
+}
+
+impl BackupService {
+    pub(crate) fn new(node: Arc<Node>, transactions: Arc<TransactionService>) -> Self {
+        Self { node, transactions }
+    }
+}
+
+impl ApiService for BackupService {
+    fn node(&self) -> &Node {
+        &self.node
+    }
+
+    async fn check_available(&self) -> Result<(), ApiError> {
+        let required = self.node.require_level(LEVEL, "backup format 2").await;
+        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    }
+}

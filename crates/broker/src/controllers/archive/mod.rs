@@ -1,0 +1,30 @@
+//! The loops of the archive. No acknowledgement waits for any of them.
+
+mod reporting;
+mod tiering;
+mod writing;
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+
+use crate::api::Api;
+
+/// Runs until the node stops.
+pub(crate) async fn run(api: Arc<Api>) {
+    let loops = async {
+        // The sender lives in the node.
+        let _ = api
+            .node
+            .joined
+            .subscribe()
+            .wait_for(|has_joined| *has_joined)
+            .await;
+        tokio::join!(
+            reporting::run(&api).boxed(),
+            tiering::run(&api).boxed(),
+            writing::run(&api).boxed()
+        );
+    };
+    api.node.stop.run_until_cancelled(loops).await;
+}

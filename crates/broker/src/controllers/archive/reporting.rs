@@ -1,0 +1,88 @@
+//! Turns the state of the archive and of a restore into metrics and conditions.
+
+use std::time::Duration;
+
+use flotilla_protocol::v1::{ArchiveState, DescribeArchiveRequest};
+use metrics::{describe_counter, describe_gauge, gauge};
+use tokio::time::sleep;
+
+use crate::api::Api;
+use crate::core::call::LocalCall;
+use crate::core::node::Node;
+use crate::core::origin::Origin;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const AGE: &str = "flotilla_archive_point_age_seconds";
+const WAITING: &str = "flotilla_archive_waiting_bytes";
+const ARCHIVED: &str = "flotilla_archive_bytes";
+
+pub(super) async fn run(api: &Api) {
+    describe_gauge!(
+        AGE,
+        "Age of the last recovery point, or the time since the start of the node if it knows none"
+    );
+    describe_gauge!(
+        WAITING,
+        "Estimated size of the records that the archive lacks"
+    );
+    describe_gauge!(
+        ARCHIVED,
+        "Size of the records in the archive, before compression"
+    );
+    describe_counter!(
+        "flotilla_archive_requests_total",
+        "Requests of this node to the archive"
+    );
+    describe_counter!(
+        "flotilla_archive_errors_total",
+        "Failed requests of this node to the archive"
+    );
+    let node = &api.node;
+    let mut point_at_ms = node.now().as_millis();
+    loop {
+        let is_leader = node.metadata.leadership().leader == Some(node.id);
+        let restoring = is_leader && node.state().unfinished_restore().is_some();
+        set_condition(
+            node,
+            "restore-unfinished",
+            restoring.then(|| "a restore is running, or was interrupted".to_owned()),
+        );
+        if node.config.archive.is_some() {
+            point_at_ms = report(api, is_leader).await.unwrap_or(point_at_ms);
+            gauge!(AGE).set((node.now().as_millis() - point_at_ms).max(0) as f64 / 1_000.0);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the time of the last recovery point.
+async fn report(api: &Api, is_leader: bool) -> Option<i64> {
+    let status = DescribeArchiveRequest::default()
+        .handle(&api.archive, Origin::default())
+        .await
+        .ok()?;
+    gauge!(WAITING).set(status.waiting_bytes as f64);
+    gauge!(ARCHIVED).set(status.archived_bytes as f64);
+    let problem = status.problems.first().filter(|_| is_leader);
+    let behind = match status.state() {
+        ArchiveState::Off => Some("nothing is archived, because the leader of the metadata has no archive.url: set it on all nodes".to_owned()),
+        ArchiveState::Behind => problem.map(|problem| format!("the archive {} has no recent recovery point: {problem}", status.url)),
+        _ => None,
+    };
+    set_condition(&api.node, "archive-behind", behind);
+    set_condition(
+        &api.node,
+        "archive-incomplete",
+        problem
+            .filter(|_| status.state() == ArchiveState::Incomplete)
+            .cloned(),
+    );
+    status.last_point_at_ms
+}
+
+pub(super) fn set_condition(node: &Node, kind: &'static str, message: Option<String>) {
+    match message {
+        Some(message) => node.raft.conditions().raise(kind, "", message),
+        None => node.raft.conditions().clear(kind, ""),
+    }
+}

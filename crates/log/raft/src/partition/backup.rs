@@ -1,0 +1,116 @@
+//! Reads a partition for a backup, and fills a new one from a backup.
+
+use std::ops::Range;
+
+use bytes::BytesMut;
+use flotilla_batch::RecordBatch;
+use flotilla_state::partition::{ArchiveCommand, PartitionCommand, PartitionState, RestoredAppend};
+use flotilla_types::{Offset, Timestamp};
+use futures::future::{BoxFuture, join_all};
+use tokio::sync::oneshot;
+
+use super::source::Source;
+use super::{AppendError, Partition};
+use crate::archive::CommittedBatches;
+use crate::group::ProposeError;
+use crate::positions::ReadError;
+
+/// Number of restored batches that are proposed together.
+const PROPOSALS_MAX: usize = 512;
+
+/// A partition, as backups see it. Restores need format level 2.
+#[derive(Clone, Copy)]
+pub struct Backup<'a>(pub &'a Partition);
+
+/// The leader epochs of restored batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Epochs {
+    /// Those in the backup. The partition has begun with a later one.
+    Saved,
+    Current,
+}
+
+impl<'a> Backup<'a> {
+    /// Calls `at` with the state and the index of its last entry. No entry is applied meanwhile, so it must be short.
+    pub fn look<T>(self, at: impl FnOnce(&PartitionState, u64) -> T) -> T {
+        self.0.cell.with_applied(at)
+    }
+
+    /// The next batches of the range that are neither aborted nor deleted.
+    pub fn read(
+        self,
+        offsets: Range<Offset>,
+    ) -> BoxFuture<'a, Result<CommittedBatches, ReadError>> {
+        Box::pin(async move {
+            self.0.require_complete()?;
+            let mut source = Source::new(&self.0.group.log, &self.0.cell, offsets);
+            let batches = source.next().await;
+            self.0.require_complete()?;
+            Ok(CommittedBatches {
+                batches: batches?,
+                next_offset: source.offset,
+            })
+        })
+    }
+
+    /// Appends the batches that follow `from` in the backup, with their append times. It can be repeated after any error.
+    pub fn restore(
+        self,
+        mut from: Offset,
+        batches: &'a [(Timestamp, RecordBatch)],
+        epochs: Epochs,
+    ) -> BoxFuture<'a, Result<(), AppendError>> {
+        Box::pin(async move {
+            let (group, _turn) = (&self.0.group, self.0.appender.order.lock().await);
+            let (term, end) = (group.require_leading()?, || {
+                self.0.cell.with_state(PartitionState::next_offset)
+            });
+            for batches in batches.chunks(PROPOSALS_MAX) {
+                let mut outcomes = Vec::new();
+                for (appended_at, batch) in batches {
+                    let from = std::mem::replace(&mut from, batch.end_offset());
+                    if batch.end_offset() <= end() {
+                        continue;
+                    }
+                    let epoch = if epochs == Epochs::Saved {
+                        batch.leader_epoch()
+                    } else {
+                        term.to_leader_epoch()
+                    };
+                    let mut stamped = BytesMut::new();
+                    batch.stamp_into(batch.base_offset(), epoch, &mut stamped);
+                    let batch = RecordBatch::parse_trusted(stamped.freeze())
+                        .expect("invariant: a stamp keeps a batch valid");
+                    let command = PartitionCommand::RestoredAppend(RestoredAppend { from, batch });
+                    let (sender, receiver) = oneshot::channel::<()>();
+                    group
+                        .propose(command.encode(*appended_at), term, move |_| drop(sender))
+                        .await;
+                    outcomes.push(receiver);
+                }
+                // After a batch that has failed, no later one fits. So the end of the partition shows all outcomes.
+                join_all(outcomes).await;
+                if end() < from {
+                    return Err(ProposeError::Unsettled { group: group.id }.into());
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Proposes [`ArchiveCommand::EndRestore`], unless an earlier attempt has moved the end of the partition.
+    pub async fn end_restore(self, command: ArchiveCommand) -> Result<(), AppendError> {
+        let present = self.0.cell.with_state(PartitionState::next_offset).get();
+        if matches!(command, ArchiveCommand::EndRestore { from, end, .. } if from < end && end == present)
+        {
+            return Ok(());
+        }
+        self.0
+            .propose_command(
+                &PartitionCommand::Archive(command),
+                Timestamp::from_millis(0),
+            )
+            .await
+            .map(drop)
+    }
+}

@@ -1,0 +1,176 @@
+//! The last step of a restore: the metadata of the backup becomes part of that of the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use flotilla_types::{Offset, ProducerId, Timestamp, TopicId};
+
+use super::{CANCELED, Restore, RestorePlan, RestoreScope, saved_topic};
+use crate::image_parts::ImageParts;
+use crate::metadata::state::partition_id;
+use crate::metadata::{MetadataRejection, MetadataState, QuotaUpdate, Topic, WorkKind};
+use crate::recovery::{Loss, RecoveredPartition, Recovery};
+
+pub(super) fn finished(
+    before: &MetadataState,
+    restore: &Restore,
+) -> Result<MetadataState, MetadataRejection> {
+    let (plan, saved) = (restore.plan().ok_or(CANCELED)?, restore.saved()?);
+    let mut state = before.without_restore();
+    if let RestoreScope::Cluster(recovery) = plan.scope {
+        for own in before.topics().filter(|own| {
+            saved
+                .topic(own.id)
+                .or_else(|| saved.topic_named(&own.name))
+                .is_some()
+        }) {
+            state.take_topic(own.id);
+        }
+        succeed(&mut state, &saved, plan, recovery);
+    }
+    for wanted in &plan.topics {
+        let hidden = before
+            .topic_named(&restore.hidden_name(wanted))
+            .ok_or(CANCELED)?;
+        let mut topic = saved_topic(&saved, wanted, plan.scope)?;
+        topic.partitions.clone_from(&hidden.partitions);
+        topic.is_factor_chosen &= topic.replication_factor == hidden.replication_factor;
+        topic.replication_factor = hidden.replication_factor;
+        if !matches!(plan.scope, RestoreScope::Cluster(_)) {
+            topic.id = hidden.id;
+        }
+        if plan.keeps_expired && !topic.is_internal {
+            topic.configure(
+                &[("retention_ms".to_owned(), "-1".to_owned())],
+                &[],
+                state.format_level,
+            )?;
+        }
+        add_topic(&mut state, topic)?;
+    }
+    // In the cluster that was saved, or in one that may be its successor, what is absent was revoked.
+    let is_related = before.origin() == saved.origin()
+        || before.recoveries.iter().any(|one| one.survivors.is_empty());
+    if plan.scope != RestoreScope::Topics && !is_related {
+        add_access(&mut state, &saved, plan.scope)?;
+    }
+    let image = ImageParts {
+        restore: restore.id(),
+        bytes: Vec::new(),
+    };
+    state.restore = Some(Restore { image, plan: None }.into());
+    Ok(state)
+}
+
+fn add_topic(state: &mut MetadataState, topic: Topic) -> Result<(), MetadataRejection> {
+    if state
+        .topic_by_name
+        .insert(topic.name.clone(), topic.id)
+        .is_some()
+    {
+        return Err(MetadataRejection::TopicExists { name: topic.name });
+    }
+    for (raft_group, index) in topic.raft_groups().zip(0..) {
+        state
+            .partition_of_group
+            .insert(raft_group, partition_id(topic.id, index));
+    }
+    state.topics.insert(topic.id, topic);
+    Ok(())
+}
+
+/// Keys and quotas of the cluster stay. In a cluster that is in use, a key does not get the rights of an old one of its name.
+fn add_access(
+    state: &mut MetadataState,
+    saved: &MetadataState,
+    scope: RestoreScope,
+) -> Result<(), MetadataRejection> {
+    let mut namesakes = BTreeSet::new();
+    for key in saved.access_keys.iter() {
+        match state.access_keys.named(&key.name) {
+            None => drop(state.add_key(key)?),
+            Some(own) if own != key && scope == RestoreScope::TopicsAndAccess => {
+                namesakes.insert(format!("key:{}", key.name));
+            }
+            Some(_) => {}
+        }
+    }
+    let rules = saved
+        .access_rules
+        .iter()
+        .filter(|rule| !namesakes.contains(&rule.principal().to_string()));
+    state.change_access(&rules.cloned().collect::<Vec<_>>(), &[])?;
+    let own: Vec<_> = state
+        .quotas
+        .iter()
+        .map(|(subject, _)| subject.clone())
+        .collect();
+    let quotas = saved
+        .quotas
+        .iter()
+        .filter(|(subject, _)| !own.contains(subject));
+    let quotas = quotas.map(|(subject, set)| QuotaUpdate {
+        subject: subject.clone(),
+        set,
+        unset: Vec::new(),
+    });
+    state.change_quotas(&quotas.collect::<Vec<_>>()).map(drop)
+}
+
+/// Continues the cluster of the backup like the survivors of a lost majority: everything after the backup may be lost.
+fn succeed(state: &mut MetadataState, saved: &MetadataState, plan: &RestorePlan, number: u32) {
+    state.group_settings = saved.group_settings.clone();
+    let work = Arc::make_mut(&mut state.work);
+    (work.version, work.work) = (
+        work.version.max(saved.work.version),
+        saved.work.work.clone(),
+    );
+    for (id, one) in &mut work.work {
+        let (key, value) = plan.pauses[usize::from(id.kind == WorkKind::Connector)].clone();
+        Arc::make_mut(&mut one.config).insert(key, value);
+    }
+    // Two clusters that are restored from one backup must not give out the same IDs.
+    let spread = (state.origin() & 0xf_ffff) << 20;
+    state.next_topic = TopicId::new(
+        state
+            .next_topic
+            .max(saved.next_topic)
+            .get()
+            .saturating_add(spread),
+    );
+    state.next_producer = ProducerId::new(
+        state
+            .next_producer
+            .max(saved.next_producer)
+            .get()
+            .saturating_add(spread),
+    );
+    state.version = state.version.max(saved.version);
+    state.skip_unknown_ids(number);
+    let mut partitions = BTreeMap::new();
+    for topic in &plan.topics {
+        for (index, end) in (0..).zip(&topic.ends) {
+            let restored = RecoveredPartition {
+                end: Offset::new(*end),
+                loss: Loss::Tail,
+            };
+            partitions.insert(partition_id(TopicId::new(topic.id), index), restored);
+        }
+    }
+    // The nodes of earlier recoveries have nothing to do with those of this cluster.
+    let earlier = saved.recoveries.iter().map(|one| Recovery {
+        lost_nodes: Vec::new(),
+        ..Recovery::clone(one)
+    });
+    let recovery = Recovery {
+        number,
+        at: Timestamp::from_millis(plan.began_at_ms),
+        survivors: Vec::new(),
+        lost_nodes: Vec::new(),
+        partitions,
+        lost_coordinators: 0,
+        moved_offsets: Vec::new(),
+        moved_offset_count: 0,
+    };
+    state.recoveries = earlier.chain([recovery]).map(Arc::new).collect();
+}

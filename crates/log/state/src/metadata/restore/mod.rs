@@ -1,0 +1,284 @@
+//! Restores topics, or a whole cluster, from the metadata of a backup. From format level 2 on.
+//!
+//! ```text
+//!   Load, Load, … ──► Begin ──► (partitions and coordinators are filled) ──► Finish
+//!   the old image     hidden topics                                         their names, and the rest
+//! ```
+//!
+//! Clients see no topic before the last step, so none of them takes a partition for shorter than it is.
+
+mod finish;
+#[cfg(test)]
+mod steps_test;
+
+use std::sync::Arc;
+
+use flotilla_types::internal_names::{AUDIT_TOPIC, PREFIX};
+use flotilla_types::{LeaderEpoch, RaftGroupId, TopicId, TopicName};
+use minicbor::{Decode, Encode};
+
+use super::apply::Effect;
+use super::{MetadataChange, MetadataOutcome, MetadataRejection, MetadataState, Topic};
+use crate::image_parts::{ImagePart, ImageParts};
+use crate::limits::RECOVERIES_MAX;
+
+const HIDDEN_PREFIX: &str = "_flotilla.restore.";
+/// Nodes create these topics without a request.
+const OWN_TOPICS: [&str; 2] = [AUDIT_TOPIC, "_flotilla.history"];
+const CANCELED: MetadataRejection = invalid("the restore was canceled, or another one has begun");
+
+/// Each command can be repeated. The numbers of variants and fields must never change.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum RestoreCommand {
+    /// The first part cancels another restore.
+    #[n(0)]
+    Load(#[n(0)] ImagePart),
+    #[n(1)]
+    Begin(#[n(0)] u64, #[n(1)] RestorePlan),
+    #[n(2)]
+    Finish(#[n(0)] u64),
+    /// Without a number, any restore.
+    #[n(3)]
+    Cancel(#[n(0)] Option<u64>),
+}
+
+/// The latest restore. A finished one has only its number.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Restore {
+    #[n(0)]
+    image: ImageParts,
+    #[n(1)]
+    plan: Option<RestorePlan>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RestorePlan {
+    #[n(0)]
+    pub scope: RestoreScope,
+    #[n(1)]
+    pub topics: Vec<RestoredTopic>,
+    /// Whether the topics of users get no limit on the age of their records.
+    #[n(2)]
+    pub keeps_expired: bool,
+    #[n(3)]
+    pub began_at_ms: i64,
+    /// The key and the value that pause a subscription, and those that pause a connector.
+    #[n(4)]
+    pub pauses: [(String, String); 2],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum RestoreScope {
+    /// Topics get new IDs.
+    #[n(0)]
+    Topics,
+    #[n(1)]
+    TopicsAndAccess,
+    /// Topics keep their IDs, and the restore counts as the recovery with this number.
+    #[n(2)]
+    Cluster(#[n(0)] u32),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RestoredTopic {
+    /// Its ID in the backup.
+    #[n(0)]
+    pub id: u64,
+    /// Its name afterwards.
+    #[n(1)]
+    pub name: String,
+    #[n(2)]
+    pub replication_factor: u32,
+    /// By partition.
+    #[n(3)]
+    pub ends: Vec<u64>,
+    /// Whether groups get the offsets that they had in it.
+    #[n(4)]
+    pub has_offsets: bool,
+}
+
+impl Restore {
+    pub fn is_hidden(topic: &Topic) -> bool {
+        topic.is_internal && topic.name.as_str().starts_with(HIDDEN_PREFIX)
+    }
+
+    pub fn id(&self) -> u64 {
+        self.image.restore
+    }
+
+    /// `None` until the restore has begun.
+    pub fn plan(&self) -> Option<&RestorePlan> {
+        self.plan.as_ref()
+    }
+
+    /// The metadata of the backup.
+    pub fn saved(&self) -> Result<MetadataState, MetadataRejection> {
+        MetadataState::decode(&self.image.bytes)
+            .map_err(|_| invalid("this release cannot read the metadata of the backup"))
+    }
+
+    pub fn hidden_name(&self, topic: &RestoredTopic) -> TopicName {
+        let name = format!("{HIDDEN_PREFIX}{:x}.{}", self.id(), topic.id);
+        TopicName::parse(&name).expect("invariant: this is a topic name")
+    }
+}
+
+impl MetadataState {
+    pub fn unfinished_restore(&self) -> Option<&Restore> {
+        self.restore
+            .as_deref()
+            .filter(|restore| !restore.image.bytes.is_empty())
+    }
+
+    /// The unfinished restore with this number.
+    pub fn require_restore(&self, id: u64) -> Result<&Restore, MetadataRejection> {
+        self.unfinished_restore()
+            .filter(|restore| restore.id() == id)
+            .ok_or(CANCELED)
+    }
+
+    /// The epoch with which a new Raft group must begin, because clients remember those of the lost cluster.
+    pub fn restored_epoch(&self, group: RaftGroupId) -> Option<LeaderEpoch> {
+        let RestoreScope::Cluster(recovery) = self.unfinished_restore()?.plan()?.scope else {
+            return None;
+        };
+        let topic = self.topic(self.partition_of_group(group)?.topic)?;
+        Restore::is_hidden(topic).then(|| LeaderEpoch::after_recovery(recovery))
+    }
+
+    /// This state as a backup has it: without anything of a restore.
+    #[must_use]
+    pub fn without_restore(&self) -> Self {
+        let mut state = Self {
+            restore: None,
+            ..self.clone()
+        };
+        for topic in self.topics().filter(|topic| Restore::is_hidden(topic)) {
+            state.take_topic(topic.id);
+        }
+        state
+    }
+
+    pub(super) fn is_restoring_cluster(&self) -> bool {
+        let plan = self.unfinished_restore().and_then(Restore::plan);
+        plan.is_some_and(|plan| matches!(plan.scope, RestoreScope::Cluster(_)))
+    }
+
+    /// Producers that still run would otherwise create the topics that a restore is about to name.
+    pub(super) fn refuse_while_restored(&self, name: &TopicName) -> Result<(), MetadataRejection> {
+        let plan = self.unfinished_restore().and_then(Restore::plan);
+        let is_planned =
+            plan.is_some_and(|plan| plan.topics.iter().any(|topic| topic.name == name.as_str()));
+        if (is_planned || self.is_restoring_cluster()) && !OWN_TOPICS.contains(&name.as_str()) {
+            return Err(MetadataRejection::Restoring { name: name.clone() });
+        }
+        Ok(())
+    }
+
+    pub(super) fn apply_restore(&mut self, command: &RestoreCommand) -> Effect {
+        let is_finished = |id| {
+            self.unfinished_restore().is_none()
+                && self.restore.as_ref().is_some_and(|last| last.id() == id)
+        };
+        *self = match command {
+            RestoreCommand::Load(ImagePart { restore: id, .. }) | RestoreCommand::Finish(id)
+                if is_finished(*id) =>
+            {
+                self.clone()
+            }
+            RestoreCommand::Load(part) => self.loaded(part)?,
+            RestoreCommand::Begin(id, plan) => self.begun(self.require_restore(*id)?, plan)?,
+            RestoreCommand::Finish(id) => finish::finished(self, self.require_restore(*id)?)?,
+            RestoreCommand::Cancel(Some(id)) if self.require_restore(*id).is_err() => self.clone(),
+            RestoreCommand::Cancel(_) => self.without_restore(),
+        };
+        Ok((MetadataOutcome::DoneTogether, Some(MetadataChange::Restore)))
+    }
+
+    fn loaded(&self, part: &ImagePart) -> Result<Self, MetadataRejection> {
+        let mut state = self
+            .require_restore(part.restore)
+            .map_or_else(|_| self.without_restore(), |_| self.clone());
+        let is_added = Arc::make_mut(state.restore.get_or_insert_default())
+            .image
+            .add(part);
+        is_added.then_some(state).ok_or(CANCELED)
+    }
+
+    fn begun(&self, restore: &Restore, plan: &RestorePlan) -> Result<Self, MetadataRejection> {
+        let mut state = self.clone();
+        if restore.plan.is_some() {
+            return Ok(state);
+        }
+        let saved = restore.saved()?;
+        if let RestoreScope::Cluster(recovery) = plan.scope {
+            self.require_new(&saved)?;
+            if plan.topics.len() != saved.topics().count()
+                || !(saved.last_recovery() + 1..=RECOVERIES_MAX).contains(&recovery)
+            {
+                return Err(invalid("only single topics of this backup can be restored"));
+            }
+        }
+        let config = [("retention_ms".to_owned(), "-1".to_owned())];
+        for topic in &plan.topics {
+            let partitions = saved_topic(&saved, topic, plan.scope)?.partition_count();
+            state.create_topic(
+                &restore.hidden_name(topic),
+                true,
+                partitions,
+                topic.replication_factor,
+                &config,
+            )?;
+        }
+        let restore = Restore {
+            plan: Some(plan.clone()),
+            ..restore.clone()
+        };
+        // The last step must not be the first to find a conflict.
+        finish::finished(&state, &restore)?;
+        state.restore = Some(restore.into());
+        Ok(state)
+    }
+
+    /// The IDs of the backup must never have been used here.
+    fn require_new(&self, saved: &Self) -> Result<(), MetadataRejection> {
+        let mut topics = self.public_topics().chain(self.topics());
+        let reason = match topics.find(|topic| !OWN_TOPICS.contains(&topic.name.as_str())) {
+            Some(topic) => format!("it has the topic {}", topic.name),
+            None if self.work.iter().len() > 0 => "it has subscriptions or connectors".to_owned(),
+            None if self.origin() == saved.origin() => {
+                "it is the cluster that was saved".to_owned()
+            }
+            None if self.last_recovery() > 0 => "it was restored or recovered before".to_owned(),
+            None => return Ok(()),
+        };
+        Err(MetadataRejection::NotEmpty { reason })
+    }
+}
+
+/// The topic of the backup, with its new name.
+fn saved_topic(
+    saved: &MetadataState,
+    wanted: &RestoredTopic,
+    scope: RestoreScope,
+) -> Result<Topic, MetadataRejection> {
+    let topic = saved
+        .topic(TopicId::new(wanted.id))
+        .filter(|topic| topic.partitions.len() == wanted.ends.len());
+    let topic = topic.ok_or(invalid("the backup does not have such a topic"))?;
+    let is_allowed = match scope {
+        RestoreScope::Cluster(_) => topic.name.as_str() == wanted.name,
+        RestoreScope::Topics | RestoreScope::TopicsAndAccess => {
+            !topic.is_internal && !wanted.name.starts_with(PREFIX)
+        }
+    };
+    let name = TopicName::parse(&wanted.name).ok().filter(|_| is_allowed);
+    Ok(Topic {
+        name: name.ok_or(invalid("a restored topic cannot have this name"))?,
+        ..topic.clone()
+    })
+}
+
+const fn invalid(reason: &'static str) -> MetadataRejection {
+    MetadataRejection::RestoreInvalid { reason }
+}

@@ -1,0 +1,82 @@
+//! The arguments of `backup` and `restore`.
+
+use std::time::Duration;
+
+use clap::{ArgGroup, Args};
+use flotilla_archive::ArchiveCredentials;
+use flotilla_client::TopicName;
+
+use crate::records::Start;
+use crate::values::parse_duration;
+
+#[derive(Args, Clone, Debug)]
+pub struct BackupArgs {
+    /// A directory or `s3://BUCKET/PREFIX` that is empty, or has earlier backups of this cluster
+    pub(super) directory: String,
+    /// Save only the records of this topic; can be repeated [default: all topics]
+    #[arg(long = "topic", value_name = "TOPIC", value_parser = TopicName::parse)]
+    pub(super) topics: Vec<TopicName>,
+    /// Afterwards, delete the earlier backups there that no restore to a time within this period needs [default: keep all]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    pub(super) keep: Option<Duration>,
+    /// 2 has everything; 1 has no offsets and keys, and needs neither an administrator nor a majority [default: 2 if possible]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=2))]
+    pub(super) format: Option<u32>,
+    #[command(flatten)]
+    pub(super) bucket: BucketArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+#[command(group(ArgGroup::new("source").required(true).args(["directory", "from", "cancel"])))]
+pub struct RestoreArgs {
+    /// The directory that `backup` has written
+    pub(super) directory: Option<String>,
+    /// The archive of a cluster, or a backup. Without --topic or --skip-existing, the cluster must be new and empty
+    #[arg(long, value_name = "URL")]
+    pub(super) from: Option<String>,
+    /// Use the last recovery point until this time: RFC 3339, or a time before now such as -10m [default: the latest]
+    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
+    pub(super) at: Option<Start>,
+    /// Restore only this topic, even if it was deleted, with the offsets of its groups; can be repeated [default: everything]
+    #[arg(long = "topic", value_name = "TOPIC", value_parser = TopicName::parse)]
+    pub(super) topics: Vec<TopicName>,
+    /// Give the one topic this name, and leave the offsets of groups out
+    #[arg(long = "as", value_name = "NAME", value_parser = TopicName::parse, requires = "topics")]
+    pub(super) new_name: Option<TopicName>,
+    /// Leave out the topics that exist, and name them [default: refuse the restore]
+    #[arg(long)]
+    pub(super) skip_existing: bool,
+    /// The replication factor of all topics [default: as in the backup, but at most the number of nodes]
+    #[arg(long, value_name = "N")]
+    pub(super) replication_factor: Option<u32>,
+    /// Set retention_ms=-1 on the topics, so that the records of an old backup are not deleted for their age
+    #[arg(long)]
+    pub(super) keep_expired: bool,
+    /// Continue the archive at once, without waiting to see that its cluster is gone. If that one runs, it loses its archive
+    #[arg(long, conflicts_with_all = ["topics", "check"])]
+    pub(super) take_over: bool,
+    /// Only read and verify every object; needs no cluster
+    #[arg(long, visible_alias = "dry-run")]
+    pub(super) check: bool,
+    /// Delete what an interrupted restore has loaded
+    #[arg(long, conflicts_with = "check")]
+    pub(super) cancel: bool,
+    #[command(flatten)]
+    pub(super) bucket: BucketArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(super) struct BucketArgs {
+    /// The source of the credentials for a bucket: environment, file:PATH, platform or none
+    #[arg(long, value_name = "SOURCE", value_parser = ArchiveCredentials::parse, default_value = "environment")]
+    pub(super) credentials: ArchiveCredentials,
+}
+
+fn parse_time(text: &str) -> Result<Start, &'static str> {
+    let time = Start::parse(text)
+        .ok()
+        .filter(|start| matches!(start, Start::At(_) | Start::Ago { .. }));
+    time.ok_or(
+        "expected an RFC 3339 time such as 2026-03-01T12:00:00Z, or a time before now such as -10m",
+    )
+}

@@ -1,0 +1,293 @@
+//! Continuous backup and tiered storage, with a directory as the archive. `make chaos-archive` uses an S3 store.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use flotilla_client::{
+    Client, ConsumerRecord, GroupId, NewTopic, Offset, OffsetSpec, PartitionName, ProducerRecord,
+    Publication,
+};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
+use flotilla_harness::condition::until;
+use flotilla_harness::endpoint::{Endpoint, Received};
+use flotilla_harness::phase::phase;
+use flotilla_protocol::v1::archive_client::ArchiveClient;
+use flotilla_protocol::v1::{ArchivedPartition, DescribeArchiveRequest, DescribeArchiveResponse};
+use tempfile::TempDir;
+
+use super::backup::{run, write};
+use crate::push::delivery::{publish, read, subscription, text};
+use crate::support::topics::{FIRST, create, name};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+async fn start(node_count: u64, archive: &Path) -> Cluster {
+    let settings = vec![
+        ("archive.url", format!("{archive:?}")),
+        ("archive.interval_ms", "300".to_owned()),
+        ("broker.retention_check_ms", "200".to_owned()),
+        ("outbound.allowed_networks", "\"127.0.0.0/8\"".to_owned()),
+    ];
+    Cluster::start_with(ClusterOptions {
+        node_count,
+        settings,
+    })
+    .await
+}
+
+async fn wait_for_archive(
+    cluster: &Cluster,
+    what: &str,
+    holds: impl Fn(&DescribeArchiveResponse) -> bool,
+) -> DescribeArchiveResponse {
+    let address = format!("http://{}", cluster.nodes()[0].client_address());
+    let mut client = ArchiveClient::new(
+        tonic::transport::Channel::from_shared(address)
+            .unwrap()
+            .connect_lazy(),
+    );
+    until(what, TIMEOUT, async || {
+        let status = client
+            .describe_archive(DescribeArchiveRequest {
+                topic: Some("orders".into()),
+            })
+            .await;
+        status.ok().map(tonic::Response::into_inner).filter(&holds)
+    })
+    .await
+}
+
+/// Waits for a recovery point that has begun after this call.
+async fn wait_for_point(cluster: &Cluster) {
+    let mut last = None;
+    for _ in 0..3 {
+        last = wait_for_archive(cluster, "there is a new point", |now| {
+            now.last_point_at_ms > last
+        })
+        .await
+        .last_point_at_ms;
+    }
+}
+
+async fn wait_for_partition(
+    cluster: &Cluster,
+    what: &str,
+    holds: impl Fn(&ArchivedPartition) -> bool,
+) {
+    wait_for_archive(cluster, what, |status| {
+        status.partitions.first().is_some_and(&holds)
+    })
+    .await;
+}
+
+async fn command(cluster: &Cluster, line: &str) -> String {
+    let line = format!("{line} {}", cluster.bootstrap_argument());
+    let outcome = flotilla(&line.split(' ').collect::<Vec<_>>(), "").await;
+    outcome.stdout + &outcome.stderr
+}
+
+fn order(value: &str) -> ProducerRecord {
+    ProducerRecord::new(name("orders"), value.to_owned())
+}
+
+async fn offsets_and_values(client: &Client, topic: &str) -> Vec<String> {
+    let shown = |record: &ConsumerRecord| format!("{} {}", record.offset, text(record));
+    read(client, &name(topic)).await.iter().map(shown).collect()
+}
+
+/// Goal: after all disks are lost, a smaller cluster goes on with the same offsets, whole transactions, and all positions.
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_is_restored_after_all_disks_are_lost() {
+    let directory = TempDir::new().unwrap();
+    let (archive, orders, billing) = (
+        directory.path(),
+        &name("orders"),
+        GroupId::parse("billing").unwrap(),
+    );
+    let (mut old, endpoint) = tokio::join!(start(3, archive), Endpoint::accepting());
+    let client = &old.client().await;
+    create(client, orders, 1, 3).await;
+    client
+        .admin()
+        .create_subscription(subscription("hook", orders, &endpoint, &[]))
+        .await
+        .unwrap();
+    let once = || {
+        vec![Publication {
+            message_id: Some("first".into()),
+            ..Publication::new(order("first"))
+        }]
+    };
+    client.publish(once()).await.remove(0).unwrap();
+    let mut writer = client.transactions("writer");
+    for value in ["aborted", "committed", "open"] {
+        writer.begin().await.unwrap();
+        writer.send(order(value)).await.unwrap();
+        writer.flush().await.unwrap();
+        wait_for_point(&old).await;
+        match value {
+            "aborted" => writer.abort().await.unwrap(),
+            "committed" => writer.commit().await.unwrap(),
+            _ => publish(client, vec![order("plain")]).await,
+        }
+    }
+    writer.send(order("open")).await.unwrap();
+    writer.flush().await.unwrap();
+    let position = BTreeMap::from([(PartitionName::new(orders.clone(), FIRST), Offset::new(2))]);
+    client
+        .admin()
+        .commit_offsets(&billing, &position)
+        .await
+        .unwrap();
+    command(&old, "scheduled publish orders reminder --after 2h").await;
+    until("two messages are delivered", TIMEOUT, async || {
+        (endpoint.received().len() >= 2).then_some(())
+    })
+    .await;
+
+    phase("a second cluster leaves the archive alone");
+    let new = start(1, archive).await;
+    wait_for_archive(&new, "it is refused", |status| {
+        status
+            .problems
+            .iter()
+            .any(|one| one.contains("another cluster"))
+    })
+    .await;
+    wait_for_point(&old).await;
+
+    phase("restore");
+    old.kill_all();
+    let delivered = endpoint.received().len();
+    let printed = run(&new, "restore --from", archive, 0).await;
+    assert!(
+        printed.contains("continues this archive") && printed.contains("subscription hook"),
+        "{printed}"
+    );
+    let (client, mut expected) = (
+        &new.client().await,
+        vec!["0 first", "2 committed", "4 plain"],
+    );
+    client.publish(once()).await.remove(0).unwrap();
+    assert_eq!(offsets_and_values(client, "orders").await, expected);
+    assert!(command(&new, "scheduled list").await.contains("orders"));
+    run(&new, "restore --topic orders --as copy --from", archive, 0).await;
+    assert_eq!(offsets_and_values(client, "copy").await, expected);
+    assert_eq!(endpoint.received().len(), delivered);
+    command(&new, "subscription resume hook").await;
+    until("the rest is delivered", TIMEOUT, async || {
+        (endpoint.received().len() > delivered).then_some(())
+    })
+    .await;
+    assert_eq!(Received::text(&endpoint.received()[delivered]), "plain");
+
+    phase("the new cluster continues the archive, and a deletion is undone");
+    publish(client, vec![order("new")]).await;
+    expected.push("6 new");
+    wait_for_point(&new).await;
+    command(&new, "subscription delete hook --yes").await;
+    client.admin().delete_topic(orders).await.unwrap();
+    wait_for_point(&new).await;
+    run(&new, "restore --topic orders --from", archive, 0).await;
+    assert_eq!(
+        offsets_and_values(&new.client().await, "orders").await,
+        expected
+    );
+    assert_eq!(
+        client
+            .admin()
+            .committed_offsets(&billing, &[])
+            .await
+            .unwrap()[0]
+            .offset
+            .get(),
+        2
+    );
+}
+
+/// Goal: records read the same after they have left the disks, even on a rebuilt node. A missing object is an error, and
+/// retention applies to the archive.
+#[tokio::test(flavor = "multi_thread")]
+async fn tiered_topic_is_read_from_the_archive() {
+    let directory = TempDir::new().unwrap();
+    let (archive, orders) = (directory.path(), &name("orders"));
+    let mut cluster = start(3, archive).await;
+    let client = &cluster.client().await;
+    client
+        .admin()
+        .create_topic(NewTopic::new(orders.clone()))
+        .await
+        .unwrap();
+    write(
+        client,
+        (0..600)
+            .map(|number| order(&format!("{number:>10000}")))
+            .collect(),
+    )
+    .await;
+    let before = read(client, orders).await;
+    let set = async |key: &str, value: &str| {
+        client
+            .admin()
+            .alter_topic(orders, [(key.into(), value.into())].into(), Vec::new())
+            .await
+            .unwrap()
+    };
+    set("local_retention_ms", "0").await;
+    wait_for_partition(&cluster, "the records have left the disks", |one| {
+        one.local_start_offset == 600
+    })
+    .await;
+
+    phase("missing objects");
+    fs::rename(archive.join("records"), archive.join("away")).unwrap();
+    let printed = command(&cluster, "consume orders --timeout 2s --count 1").await;
+    assert!(printed.contains("is missing"), "{printed}");
+    fs::rename(archive.join("away"), archive.join("records")).unwrap();
+
+    phase("a rebuilt node");
+    let node = cluster.node_mut(cluster.nodes()[2].id());
+    node.kill();
+    node.wipe();
+    node.start();
+    cluster.wait_ready().await;
+    let rebuilt = cluster.nodes()[2].id();
+    until("it leads", TIMEOUT, async || {
+        client
+            .admin()
+            .transfer_leader(orders, FIRST, rebuilt)
+            .await
+            .ok()
+    })
+    .await;
+    assert!(read(&cluster.client().await, orders).await == before);
+    let time = before[400].timestamp;
+    let found = client
+        .admin()
+        .list_offsets(orders, &[], OffsetSpec::Timestamp(time))
+        .await
+        .unwrap()
+        .remove(0)
+        .offset;
+    assert_eq!(
+        found.ok(),
+        before
+            .iter()
+            .find(|one| one.timestamp >= time)
+            .map(|one| one.offset)
+    );
+
+    phase("retention");
+    set("retention_bytes", "1048576").await;
+    wait_for_partition(&cluster, "the oldest records are deleted", |one| {
+        (1..=500).contains(&one.start_offset)
+    })
+    .await;
+    set("retention_ms", "1000").await;
+    wait_for_partition(&cluster, "all records are deleted", |one| {
+        one.start_offset == 600
+    })
+    .await;
+}
