@@ -397,6 +397,13 @@ chaos-transactions: chaos-librdkafka ## Run chaos for 30 minutes with transactio
 	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1800) \
 		CHAOS_ARGS="--workloads transactions,kafka-transactions,tail --rate 800 --faults $(KAFKA_FAULTS) $(CHAOS_ARGS)"
 
+.PHONY: chaos-archive
+chaos-archive: $(NODE_TARGET) chaos-librdkafka ## Delete all disks under load and restore them from S3, 20 times (ROUNDS=, SEED=, FAULTS=1 for a faulty store; needs micromamba)
+	@.ci/seaweedfs >/dev/null
+	@python3 -B -m unittest --quiet jepsen.archive.checker_test
+	@$(CACHE)/chaos-kafka/bin/python -B -m jepsen.archive $(NODE_DIRECTORY)/flotilla --rounds $(or $(ROUNDS),20) \
+		$(if $(SEED),--seed $(SEED)) $(if $(filter-out 0,$(FAULTS)),--faults)
+
 .PHONY: chaos-conditional
 chaos-conditional: ## Run chaos for 5 minutes with 16 writers that race with conditional appends (SECONDS=, CHAOS_ARGS=)
 	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads conditional --rate 800 --faults kill-leader,minority-leader $(CHAOS_ARGS)"
@@ -456,6 +463,10 @@ sim: sim-build ## Simulate clusters with faults, from 1,500 seeds, in 15 to 20 m
 sim-transactions: ## Simulate transactions and conditional appends, from 1,500 seeds (SEEDS=)
 	@$(MAKE) sim SIM_ARGS="--scenario transactions $(SIM_ARGS)"
 
+.PHONY: sim-archive
+sim-archive: deps ## Simulate an archive whose store is slow, loses responses, refuses requests and corrupts, from 1,500 seeds (SEEDS=)
+	@FLOTILLA_ARCHIVE_SEEDS=$(or $(SEEDS),1500) $(TEST) --lib -- --nocapture archive_has_no_gap
+
 .PHONY: sim-short
 sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in 2 minutes
 	@$(MAKE) sim SEEDS=60
@@ -481,6 +492,12 @@ bench: build ## Measure performance and resource usage (BENCH_ARGS="all --quick"
 bench-recovery: build ## Measure the way back after two of three disks with 3 GB are lost, in about 2 minutes
 	@.ci/deps curl
 	@benches/recovery $(DIST)/flotilla
+
+.PHONY: bench-archive
+bench-archive: build ## Measure continuous backup, restore and tiered storage with 10 GB in S3 (BENCH_ARGS=--help; needs micromamba and 40 GB)
+	@.ci/deps python3 kcat iproute2
+	@.ci/seaweedfs >/dev/null
+	@python3 -B -m benches.archive $(DIST)/flotilla $(BENCH_ARGS)
 
 COMPARISON := python3 -m benches.comparison
 .PHONY: compare
