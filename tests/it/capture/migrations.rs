@@ -97,6 +97,23 @@ async fn renamed_columns_leave_no_keys_and_stay_hidden() {
     }
 }
 
+/// Goal: a hidden column is recognised under a name that no query sees, as with a commit that is not visible yet.
+#[tokio::test(flavor = "multi_thread")]
+async fn hidden_column_stays_hidden_under_a_name_that_only_the_stream_has() {
+    let (cluster, postgres) = tokio::join!(start_cluster(1), Postgres::start());
+    let (client, session) = (cluster.client().await, postgres.session().await);
+    let schema = "CREATE TABLE users (id int PRIMARY KEY, pin text, city text); INSERT INTO users VALUES (1, 'secret')";
+    session.execute(schema).await.unwrap();
+    connect(&client, &postgres, &[(EXCLUDED, "public.users.pin")]).await;
+    wait_for_phase(&client, ConnectorPhase::Streaming).await;
+    let change = "ALTER TABLE users RENAME pin TO code; UPDATE users SET city = 'Oslo'; ALTER TABLE users RENAME code TO pin";
+    session.execute(change).await.unwrap();
+    let detail = wait_for_phase(&client, ConnectorPhase::Stopped).await;
+    assert!(detail.contains("show it as public.users.code"), "{detail}");
+    let records = read(&client, &name("users")).await;
+    assert!(records.iter().all(|one| !text(one).contains("secret")));
+}
+
 /// Goal: a migration can add a virtual column and fill the table, although the connector has set `REPLICA IDENTITY FULL`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL 18: `make capture-databases`"]

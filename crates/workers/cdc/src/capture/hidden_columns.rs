@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_postgres::Session;
 use flotilla_postgres::pgoutput::Relation;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::progress_log::ProgressLog;
 use super::timer::Timer;
@@ -15,6 +15,8 @@ use crate::hidden::{self, HiddenColumns};
 use crate::progress::{Event, Progress};
 
 const INTERVAL: Duration = Duration::from_secs(5);
+/// The stream has a transaction before queries see it. A name that the catalog lacks for longer counts as an earlier one.
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct ColumnGuard {
     settings: Arc<ConnectorSettings>,
@@ -77,7 +79,17 @@ impl ColumnGuard {
         if !self.hidden.has_table(relation.id.0) {
             return Ok(());
         }
-        let columns = hidden::columns_of(session, &[relation.id.0]).await?;
-        self.hidden.check_stream(&self.settings, &columns, relation)
+        let deadline = Instant::now() + VISIBILITY_TIMEOUT;
+        loop {
+            let columns = hidden::columns_of(session, &[relation.id.0]).await?;
+            let is_known = |name: &String| columns.iter().any(|one| one.name == *name);
+            if columns.is_empty()
+                || relation.columns.iter().all(|one| is_known(&one.name))
+                || Instant::now() >= deadline
+            {
+                return self.hidden.check_stream(&self.settings, &columns, relation);
+            }
+            sleep(VISIBILITY_TIMEOUT / 20).await;
+        }
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct CatalogColumn {
     number: i16,
     schema: String,
     table: String,
-    name: String,
+    pub(crate) name: String,
     /// It is in the primary key, or else in the index of the replica identity.
     is_key: bool,
 }

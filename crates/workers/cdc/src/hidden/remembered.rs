@@ -82,7 +82,7 @@ impl HiddenColumns {
     }
 
     /// The same for the names in the stream, which can be older. The stream has no numbers of columns, so a column is recognised by
-    /// its saved name or by its present one.
+    /// its saved name or by its present one, or else by its position.
     pub(crate) fn check_stream(
         &self,
         settings: &ConnectorSettings,
@@ -93,12 +93,19 @@ impl HiddenColumns {
         for (hidden, place) in columns.filter(|(_, place)| place.table_id == relation.id.0) {
             let present = catalog.iter().find(|one| one.number == place.number);
             let names = [Some(&place.column), present.map(|one| &one.name)];
-            let streamed = relation.columns.iter();
-            for column in streamed.filter(|one| names.contains(&Some(&one.name))) {
+            let streamed = relation.columns.iter().map(|one| &one.name);
+            let mut found: Vec<_> = streamed
+                .filter(|name| names.contains(&Some(*name)))
+                .collect();
+            // A dropped table has no positions.
+            if found.is_empty() && !catalog.is_empty() {
+                found = unknown_names_at(place.number, catalog, relation);
+            }
+            for name in found {
                 let column = CatalogColumn {
                     schema: relation.schema.clone(),
                     table: relation.name.clone(),
-                    name: column.name.clone(),
+                    name: name.clone(),
                     ..CatalogColumn::default()
                 };
                 require_hidden(settings, hidden, &column)?;
@@ -106,6 +113,23 @@ impl HiddenColumns {
         }
         Ok(())
     }
+}
+
+/// The names in the stream that the catalog lacks, and that stand where the column with this number would.
+fn unknown_names_at<'a>(
+    number: i16,
+    catalog: &[CatalogColumn],
+    relation: &'a Relation,
+) -> Vec<&'a String> {
+    let mut names = Vec::new();
+    for column in &relation.columns {
+        match catalog.iter().find(|one| one.name == column.name) {
+            None => names.push(&column.name),
+            Some(known) if known.number < number => names.clear(),
+            Some(_) => break,
+        }
+    }
+    names
 }
 
 fn require_hidden(
