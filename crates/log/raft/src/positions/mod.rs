@@ -8,13 +8,14 @@ pub(crate) mod archived;
 mod compacted;
 mod first_record;
 mod scan;
+mod walk;
 
 use std::io;
 
 use bytes::Bytes;
 use flotilla_batch::{Record, RecordBatch};
 use flotilla_compute::Share;
-use flotilla_state::partition::{PartitionState, append_time};
+use flotilla_state::partition::PartitionState;
 use flotilla_storage::{GroupLog, LogEntry, StorageError};
 use flotilla_types::{LogIndex, Offset, Timestamp};
 
@@ -24,6 +25,7 @@ use self::compacted::first_kept;
 pub(crate) use self::first_record::first_record;
 use self::scan::Scan;
 pub(crate) use self::scan::batch_of;
+use self::walk::Walk;
 use crate::blocking::blocking;
 use crate::machine::{IndexBound, OldestKept, PartitionCell, Published};
 use crate::rows::{IndexRow, all_offset_index_keys, offset_index_key};
@@ -150,8 +152,10 @@ async fn find_kept(
         index: first,
         offset: start,
     };
-    if let Some(kept) = walk.advance(log, cell, applied, oldest).await? {
-        return Ok(kept);
+    if first <= applied
+        && let Some(kept) = walk.advance(log, cell, applied, oldest).await?
+    {
+        return Ok(walk.with_gap(cell, kept));
     }
     if let Some(row) =
         last_row_before(log, cell, walk.offset..published.high_watermark, oldest).await?
@@ -160,10 +164,10 @@ async fn find_kept(
     }
     while walk.index <= applied && walk.offset < published.high_watermark {
         if let Some(kept) = walk.advance(log, cell, applied, oldest).await? {
-            return Ok(kept);
+            return Ok(walk.with_gap(cell, kept));
         }
     }
-    Ok(nothing_kept(published, walk.index, oldest))
+    Ok(walk.with_gap(cell, nothing_kept(published, walk.index, oldest)))
 }
 
 /// The offset of the first record that was appended at `oldest` or later.
@@ -181,53 +185,6 @@ fn nothing_kept(published: Published, index: LogIndex, bound: Timestamp) -> Olde
         offset: published.high_watermark,
         index,
         appended_at: None,
-    }
-}
-
-/// A scan of the batches from `index` on, without those below `offset`.
-struct Walk {
-    index: LogIndex,
-    offset: Offset,
-}
-
-impl Walk {
-    /// Searches the next few entries for one that was appended at `oldest` or later.
-    async fn advance(
-        &mut self,
-        log: &GroupLog,
-        cell: &PartitionCell,
-        applied: LogIndex,
-        oldest: Timestamp,
-    ) -> Result<Option<OldestKept>, ReadError> {
-        let range = self.index..applied.next();
-        let entries = read_entries(log, range, READ_BYTES_MIN).await?;
-        let Some(last) = entries.last() else {
-            return Err(hole_at(self.index));
-        };
-        let after = last.id.index.next();
-        for entry in &entries {
-            let index = entry.id.index;
-            if cell.is_rejected(index) {
-                continue;
-            }
-            let batch = batch_of(entry)?;
-            let Some(batch) = batch.filter(|batch| batch.end_offset() > self.offset) else {
-                continue;
-            };
-            let appended_at = append_time(&entry.payload).filter(|time| *time >= oldest);
-            if appended_at.is_some() {
-                let offset = batch.base_offset().max(self.offset);
-                return Ok(Some(OldestKept {
-                    bound: oldest,
-                    offset,
-                    index,
-                    appended_at,
-                }));
-            }
-            self.offset = batch.end_offset();
-        }
-        self.index = after;
-        Ok(None)
     }
 }
 
