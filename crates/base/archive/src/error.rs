@@ -36,6 +36,11 @@ pub enum ArchiveError {
          with `flotilla topic delete-records`"
     )]
     NotArchived { offset: u64 },
+    #[error(
+        "it is empty, but the cluster has records that are only in its archive: mount that archive or correct archive.url, \
+         or give the records up with `flotilla topic delete-records`"
+    )]
+    Emptied,
     /// The cluster has not returned the records.
     #[error("{0}")]
     Source(String),

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use flotilla_types::ErrorChain;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use object_store::aws::AmazonS3ConfigKey;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
@@ -24,6 +24,7 @@ use crate::location::{Bucket, parse_endpoint};
 use crate::{ArchiveCredentials, ArchiveError, ArchiveLocation};
 
 const ATTEMPTS_MAX: u32 = 4;
+const PAGE_RETRIES_MAX: usize = 2;
 /// It doubles with each attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// S3 lists and deletes this many objects in one request.
@@ -34,6 +35,9 @@ const CAUSE_BYTES_MAX: usize = 400;
 #[derive(Clone)]
 pub struct ArchiveStore {
     objects: Arc<dyn ObjectStore>,
+    /// For points, listings and deletions. It signs what it sends, because a point is visible before it is read back, and it
+    /// repeats single pages of a listing.
+    control: Arc<dyn ObjectStore>,
     name: Arc<str>,
     requests: Arc<AtomicU64>,
     errors: Arc<AtomicU64>,
@@ -48,7 +52,8 @@ impl ArchiveStore {
         let invalid = |error: &dyn fmt::Display| {
             ArchiveError::Invalid(format!("cannot use {location}: {error}"))
         };
-        let objects: Arc<dyn ObjectStore> = match location {
+        let name = location.to_string();
+        match location {
             ArchiveLocation::Directory(path) => {
                 let created = std::fs::DirBuilder::new()
                     .recursive(true)
@@ -57,25 +62,43 @@ impl ArchiveStore {
                 created.map_err(|error| invalid(&error))?;
                 let files =
                     LocalFileSystem::new_with_prefix(path).map_err(|error| invalid(&error))?;
-                Arc::new(files.with_fsync(true))
+                Ok(Self::new(Arc::new(files.with_fsync(true)), &name))
             }
             ArchiveLocation::Bucket(bucket) => {
-                let client = configure(bucket, credentials)?
-                    .build()
-                    .map_err(|error| invalid(&error))?;
-                Arc::new(PrefixStore::new(client, bucket.prefix.clone()))
+                let client = |builder: AmazonS3Builder, max_retries| {
+                    let retry = RetryConfig {
+                        max_retries,
+                        ..RetryConfig::default()
+                    };
+                    let built = builder
+                        .with_retry(retry)
+                        .build()
+                        .map_err(|error| invalid(&error));
+                    built.map(|client| Arc::new(PrefixStore::new(client, bucket.prefix.clone())))
+                };
+                let builder = configure(bucket, credentials)?;
+                // Every object is read back, so a hash of the payload would only cost time.
+                let objects = client(builder.clone().with_unsigned_payload(true), 0)?;
+                Ok(Self {
+                    control: client(builder, PAGE_RETRIES_MAX)?,
+                    ..Self::new(objects, &name)
+                })
             }
-        };
-        Ok(Self::new(objects, &location.to_string()))
+        }
     }
 
     pub(crate) fn new(objects: Arc<dyn ObjectStore>, name: &str) -> Self {
         Self {
+            control: Arc::clone(&objects),
             objects,
             name: name.into(),
             requests: Arc::default(),
             errors: Arc::default(),
         }
+    }
+
+    pub(crate) fn is_bucket(&self) -> bool {
+        self.name.starts_with("s3://")
     }
 
     /// The number of requests so far, and of the failed ones.
@@ -104,7 +127,7 @@ impl ArchiveStore {
         let (path, payload) = (Path::from(key), PutPayload::from(bytes));
         with_retries(|| async {
             let created = match self
-                .objects
+                .control
                 .put_opts(&path, payload.clone(), PutMode::Create.into())
                 .await
             {
@@ -147,9 +170,9 @@ impl ArchiveStore {
         let prefix = Path::from(folder);
         let listed = match after {
             Some(after) => self
-                .objects
+                .control
                 .list_with_offset(Some(&prefix), &Path::from(after)),
-            None => self.objects.list(Some(&prefix)),
+            None => self.control.list(Some(&prefix)),
         };
         self.count_request("list");
         let keys = listed.enumerate().map(move |(nth, object)| {
@@ -169,7 +192,7 @@ impl ArchiveStore {
                 .iter()
                 .map(|key| Ok(Path::from(key.as_str())))
                 .collect();
-            let mut deleted = self.objects.delete_stream(stream::iter(paths).boxed());
+            let mut deleted = self.control.delete_stream(stream::iter(paths).boxed());
             self.count_request("delete");
             while let Some(result) = deleted.next().await {
                 match result {
@@ -220,6 +243,8 @@ impl ArchiveStore {
     fn count_request(&self, operation: &'static str) {
         self.requests.fetch_add(1, Ordering::Relaxed);
         metrics::counter!("flotilla_archive_requests_total", "operation" => operation).increment(1);
+        // A rate needs a sample before the first error.
+        metrics::counter!("flotilla_archive_errors_total", "operation" => operation).increment(0);
     }
 
     fn count_error(
@@ -284,17 +309,11 @@ where
 fn configure(
     bucket: &Bucket,
     credentials: &ArchiveCredentials,
-) -> Result<object_store::aws::AmazonS3Builder, ArchiveError> {
+) -> Result<AmazonS3Builder, ArchiveError> {
     let mut builder = credentials
         .builder()?
         .with_bucket_name(&bucket.name)
-        // Every object is read back, so a hash of the payload would only cost time.
-        .with_unsigned_payload(true)
-        .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "60s")
-        .with_retry(RetryConfig {
-            max_retries: 0,
-            ..RetryConfig::default()
-        });
+        .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "60s");
     if let Some(region) = bucket.region.clone().or_else(|| variable("AWS_REGION")) {
         builder = builder.with_region(region);
     }

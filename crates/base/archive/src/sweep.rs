@@ -6,11 +6,11 @@
 use std::collections::{BTreeSet, HashMap};
 
 use flotilla_types::{PartitionId, PartitionIndex, TopicId};
-use futures::TryStreamExt;
+use futures::{FutureExt, TryStreamExt};
 
 use crate::blob::{FOLDERS, first_point_of};
 use crate::index::expand;
-use crate::store::KEYS_PER_REQUEST;
+use crate::store::{KEYS_PER_REQUEST, with_retries};
 use crate::{ArchiveError, ArchiveStore, Point, points};
 
 /// Number of references that are in memory at a time. A larger archive takes several passes.
@@ -33,6 +33,14 @@ struct References {
 
 /// Deletes the points that no restore to `oldest_ms` or later needs, and all objects that only they refer to.
 pub async fn sweep(store: &ArchiveStore, last: &Point, oldest_ms: i64) -> Result<(), ArchiveError> {
+    with_retries(|| sweep_once(store, last, oldest_ms).boxed()).await
+}
+
+async fn sweep_once(
+    store: &ArchiveStore,
+    last: &Point,
+    oldest_ms: i64,
+) -> Result<(), ArchiveError> {
     let mut numbers = points::list(store, 0).await?;
     numbers.retain(|number| *number <= last.number);
     let Some(found) = points::last_until(store, &numbers, oldest_ms).await? else {
@@ -80,6 +88,10 @@ pub async fn sweep(store: &ArchiveStore, last: &Point, oldest_ms: i64) -> Result
 
 /// Looks for the objects of a point in a listing. It downloads no records.
 pub async fn find_absent(store: &ArchiveStore, point: &Point) -> Result<Absent, ArchiveError> {
+    with_retries(|| find_absent_once(store, point).boxed()).await
+}
+
+async fn find_absent_once(store: &ArchiveStore, point: &Point) -> Result<Absent, ArchiveError> {
     let mut absent = Absent::default();
     for mut references in References::passes(std::slice::from_ref(point)) {
         let pages = references.add(store, point).await?;

@@ -72,7 +72,9 @@ impl NodeArchive {
             Ok(Err(error)) => error,
             Err(_) => ArchiveError::Unavailable("it does not respond".to_owned()),
         };
-        let message = format!("records that are only in the archive cannot be read: {error}");
+        let message = format!(
+            "in the last 2 minutes, records that are only in the archive could not be read: {error}"
+        );
         self.conditions
             .raise_for("archive-unreadable", "", message, REPORTED_FOR);
         Err(error.to_string())

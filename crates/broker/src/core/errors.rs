@@ -156,7 +156,7 @@ pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError
         }
         MetadataRejection::TooManyQuotas { .. } => "replace some with a default such as token:*",
         MetadataRejection::NotEmpty { .. } => "empty it, or restore single topics",
-        MetadataRejection::RestoreInvalid { .. } => "run `flotilla restore` again",
+        MetadataRejection::RestoreInvalid { .. } => "check the arguments of `flotilla restore`",
         MetadataRejection::Restoring { .. } => "wait, or run `flotilla restore --cancel`",
         MetadataRejection::IdsExhausted => "start a new cluster",
         MetadataRejection::InvalidPartitionCount { .. } => "use a number in that range",

@@ -205,7 +205,7 @@ impl History {
         ) else {
             return;
         };
-        let (origin, now_ms) = (self.cluster.origin + 1, self.cluster.now_ms);
+        let (origin, now_ms) = (self.cluster.origin + 1, self.cluster.now_ms + 200);
         let recovery = points::adopt(&self.intact, head, from, origin, now_ms)
             .await
             .unwrap();

@@ -100,6 +100,44 @@ async fn missing_object_is_an_error_until_it_is_copied_again() {
 }
 
 #[tokio::test]
+async fn emptied_archive_begins_again_unless_it_had_the_only_copy() {
+    let (mut cluster, mut writer) = saved_cluster().await;
+    cluster.store.delete(&[points::key(1)]).await.unwrap();
+    let written = writer.write(&cluster.cut(), &cluster, false).await;
+    assert!(matches!(written, Err(ArchiveError::Missing { .. })));
+    cluster.logs[0].cut.local_start = 2;
+    assert_eq!(open(&cluster).await.err(), Some(ArchiveError::Emptied));
+    cluster.logs[0].cut.log_start = 2;
+    save(&mut open(&cluster).await.unwrap(), &cluster).await;
+}
+
+#[tokio::test]
+async fn lost_object_does_not_hold_up_later_records() {
+    let (mut cluster, mut writer) = saved_cluster().await;
+    cluster.logs[1].append(0, None);
+    save(&mut writer, &cluster).await;
+    cluster.logs[1].cut.local_start = 2;
+    let packs: Vec<_> = cluster
+        .store
+        .list("packs", None)
+        .try_collect()
+        .await
+        .unwrap();
+    cluster.store.delete(&packs).await.unwrap();
+    (0..20).for_each(|now_ms| cluster.logs[1].append(now_ms, None));
+    assert_eq!(
+        writer.write(&cluster.cut(), &cluster, false).await,
+        Ok(Round::Saved)
+    );
+    let absent = find_absent(&cluster.store, writer.last().unwrap())
+        .await
+        .unwrap();
+    assert_eq!(absent.key.as_ref(), packs.first());
+    cluster.logs[1].cut.log_start = 2;
+    save(&mut writer, &cluster).await;
+}
+
+#[tokio::test]
 async fn unavailable_partition_keeps_its_records_and_is_named() {
     let (mut cluster, mut writer) = saved_cluster().await;
     cluster.logs[0].cut.is_unavailable = true;

@@ -1,5 +1,6 @@
 //! Adds points to an archive. Each round copies what a cut has and the last point lacks.
 
+mod anchor;
 mod partition;
 mod uploads;
 
@@ -15,7 +16,8 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
-use self::partition::{PartitionWriter, RoundContext, Trust, estimate_bytes};
+use self::anchor::Anchor;
+use self::partition::{PartitionWriter, RoundContext, Trust, end_of, estimate_bytes};
 use self::uploads::{UPLOADS_MAX, Uploads};
 use crate::blob::{METADATA, NewObject};
 use crate::index::saved_in;
@@ -69,6 +71,7 @@ pub struct Writer {
     config: WriterConfig,
     last: Option<Arc<Point>>,
     next_number: u64,
+    anchor: Option<Anchor>,
     trust: BTreeMap<PartitionId, Trust>,
     has_saved_metadata: bool,
     /// The time of the last cut, and what of it was replaced in the cluster before it was read. A cut can take several rounds.
@@ -99,9 +102,14 @@ impl Writer {
         cut: &v1::Cut,
     ) -> Result<Self, ArchiveError> {
         let head = points::head(&store, 0).await?;
+        let has_offloaded = partitions_of(cut).any(|(.., one)| one.local_start > one.log_start);
+        if head.point.is_none() && has_offloaded && config.interval.is_some() {
+            return Err(ArchiveError::Emptied);
+        }
         let writer = Self {
             store,
             config,
+            anchor: head.point.as_ref().map(Anchor::at),
             last: head.point.map(Arc::new),
             next_number: head.number + 1,
             trust: BTreeMap::new(),
@@ -185,10 +193,23 @@ impl Writer {
         } else {
             Round::Incomplete(point.missing.clone())
         };
-        self.last = Some(Arc::new(points::create(&self.store, point).await?));
+        self.create(point).await?;
         (self.trust, self.has_saved_metadata) = (trust, true);
-        self.next_number += 1;
         Ok(round)
+    }
+
+    async fn create(&mut self, point: Point) -> Result<(), ArchiveError> {
+        if let Some(anchor) = self
+            .anchor
+            .take_if(|anchor| anchor.is_due(&self.store, self.config.retention))
+        {
+            anchor.check(&self.store).await?;
+        }
+        let point = points::create(&self.store, point).await?;
+        self.anchor.get_or_insert_with(|| Anchor::at(&point));
+        self.last = Some(Arc::new(point));
+        self.next_number += 1;
+        Ok(())
     }
 
     fn require_owner(&self, cut: &v1::Cut) -> Result<(), ArchiveError> {
@@ -338,7 +359,6 @@ async fn copy_partition(
     if is_lost {
         written = writer.write(before, Trust::Lost).await;
     }
-    let end_of = |saved: &SavedPartition| saved.cut.as_ref().map_or(0, |cut| cut.end_offset);
     let name = format!("partition {topic}/{}", id.index);
     match written {
         Ok(written) => Ok(Outcome {

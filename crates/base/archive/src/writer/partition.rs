@@ -94,20 +94,20 @@ impl PartitionWriter<'_> {
         while position < cut.end_offset
             && (position <= required_end || Instant::now() < round.deadline)
         {
-            let collected = self.collect(position).await?;
+            let collected = match self.collect(position).await {
+                // The progress is saved. The next round meets the failure at its start, and reports it.
+                Err(_) if position > end_of(before).max(saved_end) => break,
+                collected => collected?,
+            };
             let mut extent = collected.extent(position);
             (extent.packed_at_ms, extent.level) = (level.map(|_| round.now_ms), level.unwrap_or(0));
             if let Some(last) = collected.batches.last() {
                 last_batch = Some(mark_of(last));
-                let codec = if level.is_some() || round.config.interval.is_none() {
-                    Codec::Zstd
-                } else {
-                    Codec::Plain
-                };
-                let encoded = Encoded::new(block::encode(&collected.batches), codec).await?;
-                extent.blob = Some(match level {
-                    Some(_) => round.uploads.pack(encoded).await?,
-                    None => round.uploads.add(&mut own, RECORDS, encoded).await?,
+                let is_packed = level.is_some();
+                let encoded = self.encode(&collected.batches, is_packed).await?;
+                extent.blob = Some(match is_packed {
+                    true => round.uploads.pack(encoded).await?,
+                    false => round.uploads.add(&mut own, RECORDS, encoded).await?,
                 });
             }
             index.entries.push(extent);
@@ -121,19 +121,8 @@ impl PartitionWriter<'_> {
         }
         round.uploads.start(own).await?;
         index.fold().await?;
-        let mut saved = v1::PartitionCut {
-            log_start: index
-                .entries
-                .first()
-                .map_or(position, |first| first.start_offset),
-            end_offset: position,
-            ..cut.clone()
-        };
-        if position < cut.end_offset {
-            saved.tables.clear();
-        }
         let saved = SavedPartition {
-            cut: Some(saved),
+            cut: Some(self.cut_until(position, &index)),
             index: index.entries,
             last_batch,
         };
@@ -141,6 +130,39 @@ impl PartitionWriter<'_> {
             saved,
             is_overtaken,
         })
+    }
+
+    /// The part of the cut that is saved.
+    fn cut_until(&self, end: u64, index: &Index<'_>) -> v1::PartitionCut {
+        let mut saved = v1::PartitionCut {
+            log_start: index
+                .entries
+                .first()
+                .map_or(end, |first| first.start_offset),
+            end_offset: end,
+            ..self.cut.clone()
+        };
+        if end < self.cut.end_offset {
+            saved.tables.clear();
+        }
+        saved
+    }
+
+    async fn encode(
+        &self,
+        batches: &[ArchivedBatch],
+        is_packed: bool,
+    ) -> Result<Encoded, ArchiveError> {
+        let is_compressed = is_packed || self.round.config.interval.is_none();
+        Encoded::new(
+            block::encode(batches),
+            if is_compressed {
+                Codec::Zstd
+            } else {
+                Codec::Plain
+            },
+        )
+        .await
     }
 
     /// Whether a shared object is lost that has the only copy of records.
@@ -323,6 +345,10 @@ pub(super) fn estimate_bytes(cut: &v1::PartitionCut, offset: u64) -> u64 {
     let local = cut.end_offset.saturating_sub(cut.local_start);
     let wanted = cut.end_offset.saturating_sub(offset).min(local);
     (u128::from(cut.local_bytes) * u128::from(wanted) / u128::from(local.max(1))) as u64
+}
+
+pub(super) fn end_of(saved: &SavedPartition) -> u64 {
+    saved.cut.as_ref().map_or(0, |cut| cut.end_offset)
 }
 
 fn mark_of(last: &ArchivedBatch) -> BatchMark {

@@ -63,7 +63,7 @@ impl Progress {
                 (v1::ArchiveState::Starting, None)
             }
             _ => {
-                let slow = "the copy is still in progress: if the waiting bytes do not fall, check the speed of the store";
+                let slow = "the copy is still in progress: if the waiting bytes do not fall, the store is slow or does not respond";
                 (
                     v1::ArchiveState::Behind,
                     self.error.is_none().then(|| slow.to_owned()),

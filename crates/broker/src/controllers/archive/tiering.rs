@@ -76,11 +76,16 @@ async fn offload_all(api: &Api, started: Timestamp) -> Result<(), String> {
     let Some(archive) = node.archive.as_ref().filter(|_| !due.is_empty()) else {
         return Ok(());
     };
-    let point = archive
-        .reader
-        .point(state.origin(), |_| false)
-        .await
-        .map_err(|error| stopped(node.id, &error.to_string()))?;
+    let interval_ms = node
+        .config
+        .archive
+        .as_ref()
+        .map_or(0, |config| config.interval.as_millis() as u64);
+    let point = match archive.reader.point(state.origin(), |_| false).await {
+        // The first point of a new cluster is still to come.
+        Err(_) if node.now().minus_millis(2 * interval_ms) < started => return Ok(()),
+        point => point.map_err(|error| stopped(node.id, &error.to_string()))?,
+    };
     // An earlier point may be of a log that the disks no longer have.
     if point.written_at_ms >= started.as_millis() {
         for (id, partition, ends) in due {

@@ -10,7 +10,8 @@ use flotilla_protocol::v1;
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::Timestamp;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::api::Api;
 use crate::api::archive::Progress;
@@ -25,7 +26,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The last point before a lost majority is kept this long, because it may have the only copy of records.
 const LOSS_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
 /// A sweep after a failure waits at most this long.
-const SWEEP_RETRY_DELAY: Duration = Duration::from_secs(600);
+const SWEEP_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The state of one leadership.
 struct Archiver<'a> {
@@ -33,6 +34,8 @@ struct Archiver<'a> {
     config: &'a ArchiveConfig,
     /// What the last sweep has not found, until a round has copied it again.
     absent: Mutex<Absent>,
+    /// Starts a sweep, because a round has missed an object.
+    loss: Notify,
 }
 
 pub(super) async fn run(api: &Api) {
@@ -49,6 +52,7 @@ pub(super) async fn run(api: &Api) {
             api,
             config,
             absent: Mutex::default(),
+            loss: Notify::new(),
         };
         tokio::select! {
             () = archiver.write_points() => {}
@@ -106,14 +110,27 @@ impl Archiver<'_> {
                 None => Writer::open(self.config.store.clone(), self.writer_config(), &cut).await?,
             };
             self.note(Some(&open), &cut);
-            open.repair(&std::mem::take(&mut *self.absent.lock()));
+            let repaired = self.absent.lock().clone();
+            open.repair(&repaired);
             let round = open.write(&cut, backups, accepts_incomplete).await?;
+            self.forget(&repaired);
             self.note(Some(writer.insert(open)), &cut);
             Ok(round)
         };
-        written
-            .await
-            .map_err(|error: ArchiveError| error.to_string())
+        written.await.map_err(|error: ArchiveError| {
+            if error.is_loss() {
+                self.loss.notify_one();
+            }
+            error.to_string()
+        })
+    }
+
+    /// A sweep may have found more during the repair.
+    fn forget(&self, repaired: &Absent) {
+        let mut absent = self.absent.lock();
+        if *absent == *repaired {
+            *absent = Absent::default();
+        }
     }
 
     fn writer_config(&self) -> WriterConfig {
@@ -135,34 +152,36 @@ impl Archiver<'_> {
 
     async fn sweep_regularly(&self) {
         let interval = (self.config.retention / 4).max(self.config.interval);
-        let mut delay = RETRY_DELAY;
+        let (mut delay, mut known) = (RETRY_DELAY, Absent::default());
         loop {
-            sleep(delay).await;
-            let error;
-            (delay, error) = match self.sweep().await {
-                Ok(false) => {
-                    delay = RETRY_DELAY;
-                    continue;
-                }
-                Ok(true) => (interval, None),
-                Err(error) => (
-                    interval.min(SWEEP_RETRY_DELAY),
-                    Some(format!("the check of the archive has failed: {error}")),
-                ),
+            let _ = timeout(delay, self.loss.notified()).await;
+            let swept = self.sweep(&mut known).await;
+            delay = match swept {
+                Ok(false) => RETRY_DELAY,
+                Ok(true) => interval,
+                Err(_) => interval.min(SWEEP_RETRY_DELAY),
             };
-            self.api.archive.progress.lock().sweep_error = error;
+            if swept != Ok(false) {
+                let error = swept
+                    .err()
+                    .map(|error| format!("the check of the archive has failed: {error}"));
+                self.api.archive.progress.lock().sweep_error = error;
+            }
         }
     }
 
     /// Returns false if this is not the time for it: only a cluster that has just written a point knows that it owns the archive.
-    async fn sweep(&self) -> Result<bool, ArchiveError> {
+    async fn sweep(&self, known: &mut Absent) -> Result<bool, ArchiveError> {
         let (node, store) = (&self.api.node, &self.config.store);
         let Some(last) = self.confirmed_point() else {
             return Ok(false);
         };
         let absent = find_absent(store, &last).await?;
         let missing = absent.key.clone();
-        *self.absent.lock() = absent;
+        // What is still absent after a repair is not on the disks either.
+        if std::mem::replace(known, absent.clone()) != absent {
+            *self.absent.lock() = absent;
+        }
         if let Some(last) = self
             .confirmed_point()
             .filter(|_| node.agreed_time.is_agreed())

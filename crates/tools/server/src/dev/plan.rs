@@ -108,7 +108,7 @@ impl Plan {
             Some(path) => PathBuf::from(path),
             None => self.directory.join("archive"),
         };
-        match make_directory(&path) {
+        match std::path::absolute(&path) {
             Ok(path) => Ok(path.display().to_string()),
             Err(source) => Err(DevError::File { file: path, source }),
         }
