@@ -312,3 +312,15 @@ async fn a_backup_of_format_1_is_restored_after_a_failed_attempt() {
         .collect();
     assert_eq!(values, ["one", "two", "three"]);
 }
+
+/// Goal: the stored sample of format 2 can be restored, with its offsets.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_sample_of_format_2_is_restored() {
+    let cluster = Cluster::start(1).await;
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("it/samples/backup-2");
+    run(&cluster, "restore", &sample, 0).await;
+    let bootstrap = cluster.bootstrap_argument();
+    let command = format!("consume orders --partition 0 --from 2 --count 1 {bootstrap}");
+    let consumed = flotilla(&command.split(' ').collect::<Vec<_>>(), "").await;
+    assert_eq!(consumed.stdout, "three\n");
+}

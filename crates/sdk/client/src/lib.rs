@@ -56,7 +56,7 @@ mod administration;
 mod awake;
 mod backoff;
 #[doc(hidden)]
-pub mod backups;
+pub use administration::backups;
 mod batches;
 mod channels;
 mod client;

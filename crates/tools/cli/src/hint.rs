@@ -12,6 +12,17 @@ pub(crate) fn about_starting_node(message: &str) -> Option<&'static str> {
         .then_some(MISSING_MAJORITY)
 }
 
+/// These errors have the codes of others, whose hints would mislead.
+pub(crate) fn about_backups(message: &str) -> Option<&'static str> {
+    if message.contains("make this call: only an administrator") {
+        return Some("use the key of an administrator");
+    }
+    ["only in the archive", "archive.url"]
+        .iter()
+        .any(|text| message.contains(text))
+        .then_some("`archive status` shows the state of the archive")
+}
+
 /// The hint for a connection that failed because of TLS. Only the text of the error identifies the cause.
 pub(crate) fn about_encryption(message: &str) -> Option<&'static str> {
     const PATTERNS: [(&str, &str); 4] = [

@@ -79,6 +79,9 @@ impl LocalCall for v1::BeginRestoreRequest {
             warnings: [
                 topic_warnings(&saved, &plan, self.taken_at_ms),
                 access_warnings(&saved, &after, plan.scope),
+                added_rules(&state, &after, plan.scope)
+                    .into_iter()
+                    .collect(),
                 work_warnings(node, &saved, plan.scope),
             ]
             .concat(),
@@ -220,6 +223,23 @@ fn access_warnings(
             warning(&format!("these {what} are not restored, {reason}"), names)
         })
         .collect()
+}
+
+fn added_rules(
+    before: &MetadataState,
+    after: &MetadataState,
+    scope: RestoreScope,
+) -> Option<String> {
+    let added = after
+        .access_rules()
+        .iter()
+        .filter(|rule| !before.access_rules().contains(rule));
+    let added: Vec<_> = added.map(ToString::to_string).collect();
+    warning(
+        "these access rules are added, even if they were revoked since the backup",
+        &added,
+    )
+    .filter(|_| scope == RestoreScope::TopicsAndAccess)
 }
 
 fn work_warnings(node: &Node, saved: &MetadataState, scope: RestoreScope) -> Vec<String> {

@@ -275,7 +275,8 @@ mod tests {
         }
     }
 
-    fn set(topic: &mut Topic, (key, value): (&str, &str)) -> Result<bool, TopicConfigError> {
+    fn set(topic: &mut Topic, setting: (&str, &str)) -> Result<bool, TopicConfigError> {
+        let (key, value) = setting;
         topic.configure(
             &[(key.to_owned(), value.to_owned())],
             &[],

@@ -28,6 +28,8 @@ mod transactions;
 mod verifications;
 mod zones;
 
+pub use archive::backups;
+
 use std::sync::Arc;
 use std::time::Duration;
 

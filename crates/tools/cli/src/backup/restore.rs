@@ -42,6 +42,10 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
         return Ok(Exit::Done);
     };
     match &ArchiveLocation::parse(source)? {
+        ArchiveLocation::Directory(path) if !path.exists() => Err(CommandError::file(format!(
+            "{} is not a backup: it does not exist",
+            path.display()
+        ))),
         ArchiveLocation::Directory(path) if !is_format_2(path) => {
             if args.at.is_some() || args.new_name.is_some() {
                 return Err(CommandError::file(format!(

@@ -1,6 +1,6 @@
 //! `backup`: adds a recovery point of a running cluster to a directory or a bucket.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -89,6 +89,11 @@ async fn save(
     mut cut: Cut,
     context: Context<'_>,
 ) -> Result<Exit, CommandError> {
+    let names: BTreeMap<_, _> = cut
+        .topics
+        .iter()
+        .map(|topic| (topic.id, topic.name.clone()))
+        .collect();
     select(&mut cut, args)?;
     let store = ArchiveStore::open(location, &args.bucket.credentials)?;
     if let ArchiveLocation::Directory(path) = location {
@@ -105,13 +110,9 @@ async fn save(
     };
     let mut writer = Writer::open(store.clone(), config, &cut).await?;
     if let Some(last) = writer.last() {
+        require_same_topics(last, &cut, &names)?;
         writer.repair(&find_absent(&store, last).await?);
     }
-    let names = cut
-        .topics
-        .iter()
-        .map(|topic| (topic.id, topic.name.clone()))
-        .collect();
     let cluster = Cluster {
         backups: Backups::new(admin),
         names,
@@ -123,8 +124,9 @@ async fn save(
             Round::Saved => break,
             // The same cut, so that the backup ends even if producers are faster.
             Round::Unfinished => continue,
-            Round::Incomplete(_) => retries += 1,
+            Round::Incomplete(missing) => cluster.note_retry(&missing),
         }
+        retries += 1;
         sleep(RETRY_DELAY).await;
         cut = cluster
             .backups
@@ -149,6 +151,22 @@ async fn save(
         write_summaries(path, admin, point).await?;
     }
     report(point, context)
+}
+
+/// A restore takes the last point, so that one must not hide topics of the one before it.
+fn require_same_topics(
+    last: &Point,
+    cut: &Cut,
+    existing: &BTreeMap<u64, String>,
+) -> Result<(), CommandError> {
+    let selected: BTreeSet<_> = cut.topics.iter().map(|topic| topic.id).collect();
+    let mut left_out = last.topics.keys().filter(|id| !selected.contains(id));
+    match left_out.any(|id| existing.contains_key(id)) {
+        true => Err(CommandError::usage(
+            "the last backup in this location has more topics than --topic names: use another location",
+        )),
+        false => Ok(()),
+    }
 }
 
 fn select(cut: &mut Cut, args: &BackupArgs) -> Result<(), CommandError> {
@@ -210,6 +228,16 @@ fn report(point: &Point, context: Context<'_>) -> Result<Exit, CommandError> {
     } else {
         Exit::Partial
     })
+}
+
+impl Cluster<'_> {
+    fn note_retry(&self, missing: &[String]) {
+        if let (Ok(mut progress), Some(first)) = (self.progress.lock(), missing.first()) {
+            progress
+                .output
+                .note(format_args!("trying again to read {first}"));
+        }
+    }
 }
 
 impl Source for Cluster<'_> {

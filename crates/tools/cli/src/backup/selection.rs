@@ -142,7 +142,7 @@ pub(super) fn skip_existing(
         return Ok(());
     }
     let message = format!(
-        "topic {name} already exists, and nothing was restored: stop its producers and delete it, or use --skip-existing or --topic"
+        "topic {name} already exists, and nothing was restored: stop its producers and delete it, or use --skip-existing, or --topic with --as"
     );
     Err(CommandError::Check { message })
 }

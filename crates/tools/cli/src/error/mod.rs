@@ -197,6 +197,7 @@ impl CommandError {
             Self::Cluster { source, hint, .. } => hint
                 .or_else(|| hint::about_encryption(&self.message()))
                 .or_else(|| hint::about_starting_node(&self.message()))
+                .or_else(|| hint::about_backups(&self.message()))
                 .or_else(|| hint::of(source.code())),
             Self::Usage { .. } => Some("--help shows the arguments"),
             Self::Exists { .. } => Some("--force overwrites the file"),

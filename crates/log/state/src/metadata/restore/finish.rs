@@ -48,10 +48,7 @@ pub(super) fn finished(
         }
         add_topic(&mut state, topic)?;
     }
-    // In the cluster that was saved, or in one that may be its successor, what is absent was revoked.
-    let is_related = before.origin() == saved.origin()
-        || before.recoveries.iter().any(|one| one.survivors.is_empty());
-    if plan.scope != RestoreScope::Topics && !is_related {
+    if plan.scope != RestoreScope::Topics {
         add_access(&mut state, &saved, plan.scope)?;
     }
     let image = ImageParts {
@@ -85,14 +82,18 @@ fn add_access(
     saved: &MetadataState,
     scope: RestoreScope,
 ) -> Result<(), MetadataRejection> {
+    // In the cluster that was saved, or in one that may be its successor, an absent key was revoked.
+    let was_restored = state.recoveries.iter().any(|one| one.survivors.is_empty());
+    let is_related = scope == RestoreScope::TopicsAndAccess
+        && (was_restored || state.origin() == saved.origin());
     let mut namesakes = BTreeSet::new();
     for key in saved.access_keys.iter() {
         match state.access_keys.named(&key.name) {
-            None => drop(state.add_key(key)?),
+            None if !is_related => drop(state.add_key(key)?),
             Some(own) if own != key && scope == RestoreScope::TopicsAndAccess => {
                 namesakes.insert(format!("key:{}", key.name));
             }
-            Some(_) => {}
+            _ => {}
         }
     }
     let rules = saved

@@ -1,5 +1,6 @@
 //! The state of the archive: the bucket or directory to which a cluster continuously copies everything.
 
+pub mod backups;
 use std::time::Duration;
 
 use flotilla_protocol::v1;

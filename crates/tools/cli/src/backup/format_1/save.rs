@@ -54,10 +54,7 @@ async fn save(
         exported, quotas, ..
     } = configuration(&admin, args, &mut progress.gaps.unread).await?;
     let specs = choose(&exported.manifest.topics, &args.topics)?;
-    let access_rules = admin
-        .list_access_rules()
-        .await
-        .map_err(CommandError::cluster("read the access rules"))?;
+    let access_rules = access_rules(&admin, &mut progress.gaps.unread).await?;
     begin(directory, &exported, quotas.as_deref())?;
     for (number, spec) in specs.into_iter().enumerate() {
         let schemas = admin
@@ -108,6 +105,19 @@ async fn save(
     } else {
         Exit::Partial
     })
+}
+
+async fn access_rules(
+    admin: &Admin,
+    unread: &mut Vec<String>,
+) -> Result<Vec<String>, CommandError> {
+    match admin.list_access_rules().await {
+        Err(error) if error.code() == ErrorCode::PermissionDenied => {
+            unread.push("the access rules, which the caller may not describe".to_owned());
+            Ok(Vec::new())
+        }
+        rules => rules.map_err(CommandError::cluster("read the access rules")),
+    }
 }
 
 async fn configuration(
