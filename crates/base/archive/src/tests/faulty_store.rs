@@ -64,10 +64,11 @@ impl FaultyStore {
         }
     }
 
-    fn corrupt(&self, bytes: Bytes) -> Bytes {
+    /// Writes and reads flip different bits. No writer could notice damage that its read undoes.
+    fn corrupt(&self, bit: u8, bytes: Bytes) -> Bytes {
         let mut bytes = Vec::from(bytes);
         let position = self.random.lock().random_range(0..bytes.len());
-        bytes[position] ^= u8::from(self.strikes());
+        bytes[position] ^= u8::from(self.strikes()) << bit;
         bytes.into()
     }
 }
@@ -84,7 +85,7 @@ impl ObjectStore for FaultyStore {
         self.delay().await;
         let put = self
             .inner
-            .put_opts(path, self.corrupt(payload.into()).into(), options)
+            .put_opts(path, self.corrupt(0, payload.into()).into(), options)
             .await;
         self.refuse().and(put)
     }
@@ -93,6 +94,7 @@ impl ObjectStore for FaultyStore {
         self.refuse()?;
         self.delay().await;
         let bytes = self.corrupt(
+            1,
             self.inner
                 .get_opts(path, options.clone())
                 .await?
