@@ -245,6 +245,9 @@ async fn tiered_topic_is_read_from_the_archive() {
     fs::rename(archive.join("records"), archive.join("away")).unwrap();
     let printed = command(&cluster, "consume orders --timeout 2s --count 1").await;
     assert!(printed.contains("is missing"), "{printed}");
+    assert!(printed.contains("`archive status`"), "{printed}");
+    let printed = command(&cluster, "consume orders --timeout 1s --count 1 -o json").await;
+    assert!(printed.contains("CORRUPT_DATA"), "{printed}");
     fs::rename(archive.join("away"), archive.join("records")).unwrap();
 
     phase("a rebuilt node");

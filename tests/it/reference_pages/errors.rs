@@ -66,7 +66,7 @@ const ACTIONS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::CorruptData,
-        "Read from another replica. `flotilla cluster transfer-leader` selects another leader.",
+        "Read from another replica. `flotilla cluster transfer-leader` selects another leader. With the reason `ARCHIVE_UNAVAILABLE`, see `flotilla archive status`.",
     ),
     (
         ErrorCode::DiskFull,

@@ -39,6 +39,7 @@ pub struct ArchiveStore {
     /// repeats single pages of a listing.
     control: Arc<dyn ObjectStore>,
     name: Arc<str>,
+    is_bucket: bool,
     requests: Arc<AtomicU64>,
     errors: Arc<AtomicU64>,
 }
@@ -81,6 +82,7 @@ impl ArchiveStore {
                 let objects = client(builder.clone().with_unsigned_payload(true), 0)?;
                 Ok(Self {
                     control: client(builder, PAGE_RETRIES_MAX)?,
+                    is_bucket: true,
                     ..Self::new(objects, &name)
                 })
             }
@@ -92,13 +94,14 @@ impl ArchiveStore {
             control: Arc::clone(&objects),
             objects,
             name: name.into(),
+            is_bucket: false,
             requests: Arc::default(),
             errors: Arc::default(),
         }
     }
 
     pub(crate) fn is_bucket(&self) -> bool {
-        self.name.starts_with("s3://")
+        self.is_bucket
     }
 
     /// The number of requests so far, and of the failed ones.

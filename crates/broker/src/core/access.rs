@@ -3,8 +3,8 @@
 //! Rules are replicated with the metadata. They are checked on the node that receives a call, and again on the
 //! node that processes it. If `auth.enabled` is off, everything is allowed.
 
-use flotilla_protocol::ApiError;
 use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
+use flotilla_protocol::{ApiError, ErrorReason};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, KeyName, Principal, PrincipalKind, RaftGroupId};
 
@@ -38,7 +38,8 @@ impl Node {
         }
         let message =
             format!("{caller} is not allowed to make this call: only an administrator can do that");
-        Err(ApiError::new(ErrorCode::PermissionDenied, message))
+        Err(ApiError::new(ErrorCode::PermissionDenied, message)
+            .with_reason(ErrorReason::AdministratorOnly))
     }
 
     /// Fails for a caller to whom no rule applies. For costly calls whose results depend on the caller.

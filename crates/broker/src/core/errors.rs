@@ -230,7 +230,8 @@ pub(crate) fn from_read(error: ReadError) -> ApiError {
             ApiError::new(ErrorCode::OffsetOutOfRange, message).with_offsets(range)
         }
         ReadError::Damaged(_) => replica_damaged(),
-        ReadError::Archive(_) => ApiError::new(ErrorCode::CorruptData, error.to_string()),
+        ReadError::Archive(_) => ApiError::new(ErrorCode::CorruptData, error.to_string())
+            .with_reason(ErrorReason::ArchiveUnavailable),
         ReadError::Incomplete => replica_moved(),
         ReadError::Storage(source) => {
             // Logged as an error because an operator must act: the disk of this node does not return the data

@@ -59,6 +59,9 @@ impl ClientError {
                 last,
                 ..
             } if last.code.is_definite() && last.missing_majority().is_some() => last.code,
+            Self::GaveUp { last, .. } if last.reason() == Some(ErrorReason::ArchiveUnavailable) => {
+                last.code
+            }
             Self::GaveUp { .. } => ErrorCode::Timeout,
             Self::Batch(error) => error.code(),
             Self::Closed { .. } => ErrorCode::ShuttingDown,

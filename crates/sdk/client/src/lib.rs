@@ -55,8 +55,6 @@ pub mod admin;
 mod administration;
 mod awake;
 mod backoff;
-#[doc(hidden)]
-pub use administration::backups;
 mod batches;
 mod channels;
 mod client;
@@ -160,6 +158,8 @@ pub use flotilla_types::{
 };
 
 // Used only by the nodes.
+#[doc(hidden)]
+pub use administration::backups;
 #[doc(hidden)]
 pub use batches::{BatchQuery, BatchReader, StoredBatches};
 #[doc(hidden)]

@@ -1,5 +1,6 @@
 //! Hints after errors: one line for each error code that the user can act on.
 
+use flotilla_client::ErrorReason;
 use flotilla_types::ErrorCode;
 
 pub(crate) const MISSING_MAJORITY: &str = "start the missing nodes, or repair the network between the nodes; `doctor` shows \
@@ -13,14 +14,12 @@ pub(crate) fn about_starting_node(message: &str) -> Option<&'static str> {
 }
 
 /// These errors have the codes of others, whose hints would mislead.
-pub(crate) fn about_backups(message: &str) -> Option<&'static str> {
-    if message.contains("make this call: only an administrator") {
-        return Some("use the key of an administrator");
+pub(crate) const fn of_reason(reason: ErrorReason) -> Option<&'static str> {
+    match reason {
+        ErrorReason::AdministratorOnly => Some("use the key of an administrator"),
+        ErrorReason::ArchiveUnavailable => Some("`archive status` shows the state of the archive"),
+        _ => None,
     }
-    ["only in the archive", "archive.url"]
-        .iter()
-        .any(|text| message.contains(text))
-        .then_some("`archive status` shows the state of the archive")
 }
 
 /// The hint for a connection that failed because of TLS. Only the text of the error identifies the cause.

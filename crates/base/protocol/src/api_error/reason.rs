@@ -22,6 +22,11 @@ pub enum ErrorReason {
     UnexpectedOffset,
     /// With `PermissionDenied`: the caller may write to the topic, but not with this transactional id.
     TransactionDenied,
+    /// With `PermissionDenied`: no access rule can allow this call.
+    AdministratorOnly,
+    /// With `CorruptData` or `ConfigInvalid`: the request needs the archive, which is not set, is out of reach, is in use by
+    /// another cluster, or has lost an object.
+    ArchiveUnavailable,
 }
 
 impl ErrorReason {
@@ -35,6 +40,8 @@ impl ErrorReason {
         Self::UnknownTransactionalId,
         Self::UnexpectedOffset,
         Self::TransactionDenied,
+        Self::AdministratorOnly,
+        Self::ArchiveUnavailable,
     ];
 
     /// The reason as text, as sent and printed.
@@ -49,6 +56,8 @@ impl ErrorReason {
             Self::UnknownTransactionalId => "UNKNOWN_TRANSACTIONAL_ID",
             Self::UnexpectedOffset => "UNEXPECTED_OFFSET",
             Self::TransactionDenied => "TRANSACTION_DENIED",
+            Self::AdministratorOnly => "ADMINISTRATOR_ONLY",
+            Self::ArchiveUnavailable => "ARCHIVE_UNAVAILABLE",
         }
     }
 

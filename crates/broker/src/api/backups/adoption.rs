@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flotilla_archive::{ArchiveError, Point, points};
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, ErrorReason, v1};
 use flotilla_types::ErrorCode;
 use tokio::time::sleep;
 
@@ -47,7 +47,8 @@ pub(super) async fn adopt(
         let silence = silence_needed(last, node.now().as_millis());
         let refuse = |problem: String| {
             let message = format!("{problem}, or give this cluster another archive.url");
-            Err(ApiError::new(ErrorCode::ConfigInvalid, message))
+            Err(ApiError::new(ErrorCode::ConfigInvalid, message)
+                .with_reason(ErrorReason::ArchiveUnavailable))
         };
         if silence > SILENCE_MAX {
             return refuse(format!(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_config::LocalRetention;
-use flotilla_protocol::ApiError;
+use flotilla_protocol::{ApiError, ErrorReason};
 use flotilla_state::metadata::{MetadataCommand, ReplicaCommand, Topic};
 use flotilla_types::{ErrorCode, TopicName};
 
@@ -51,5 +51,6 @@ fn require_archive(node: &Node, topic: &TopicName) -> Result<(), ApiError> {
         "topic {topic} cannot have tiered storage, because node {} has no archive: set archive.url on all nodes",
         node.id
     );
-    Err(ApiError::new(ErrorCode::ConfigInvalid, message))
+    Err(ApiError::new(ErrorCode::ConfigInvalid, message)
+        .with_reason(ErrorReason::ArchiveUnavailable))
 }

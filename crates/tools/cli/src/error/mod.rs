@@ -195,9 +195,9 @@ impl CommandError {
                 Some("`quota describe` shows your quotas and their use")
             }
             Self::Cluster { source, hint, .. } => hint
+                .or_else(|| source.reason().and_then(hint::of_reason))
                 .or_else(|| hint::about_encryption(&self.message()))
                 .or_else(|| hint::about_starting_node(&self.message()))
-                .or_else(|| hint::about_backups(&self.message()))
                 .or_else(|| hint::of(source.code())),
             Self::Usage { .. } => Some("--help shows the arguments"),
             Self::Exists { .. } => Some("--force overwrites the file"),
