@@ -1,9 +1,12 @@
 //! Generates Rust from `/proto`, without a `protoc` on the machine.
 
 use std::error::Error;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-const PROTO_ROOT: &str = "../../../proto";
+/// A link to `/proto`, which `cargo package` replaces with the files.
+const PACKAGED_ROOT: &str = "proto";
+/// For clones without symbolic links.
+const REPOSITORY_ROOT: &str = "../../../proto";
 const FILES: [&str; 35] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
@@ -45,7 +48,12 @@ const PUBLIC_FILES: usize = 23;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);
-    println!("cargo::rerun-if-changed={PROTO_ROOT}");
+    let root = if Path::new(PACKAGED_ROOT).is_dir() {
+        PACKAGED_ROOT
+    } else {
+        REPOSITORY_ROOT
+    };
+    println!("cargo::rerun-if-changed={root}");
 
     tonic_prost_build::configure()
         .bytes(".")
@@ -53,9 +61,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .build_transport(false)
         .codec_path("crate::codec::RoomyCodec")
         .extern_path(".flotilla.v1.FetchResponse", "crate::bulk::FetchResponse")
-        .compile_fds(protox::compile(FILES, [PROTO_ROOT])?)?;
+        .compile_fds(protox::compile(FILES, [root])?)?;
 
-    let public_api = protox::compile(&FILES[..PUBLIC_FILES], [PROTO_ROOT])?;
+    let public_api = protox::compile(&FILES[..PUBLIC_FILES], [root])?;
     let descriptors = prost::Message::encode_to_vec(&public_api);
     std::fs::write(out_dir.join("flotilla_v1_descriptors.bin"), descriptors)?;
     Ok(())

@@ -69,7 +69,7 @@ impl Workspace {
                 continue;
             };
             if path.is_dir() {
-                if !SKIPPED.contains(&name) {
+                if !SKIPPED.contains(&name) && !path.is_symlink() {
                     self.collect(&path, endings, files);
                 }
             } else if endings.iter().any(|ending| name.ends_with(ending)) {

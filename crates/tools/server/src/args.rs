@@ -10,7 +10,7 @@ use crate::exit::ServerExit;
 
 /// A message broker in which every topic partition is a Raft group
 #[derive(Debug, Parser)]
-#[command(name = "flotilla", version)]
+#[command(name = "flotilla", version = crate::VERSION)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,

@@ -17,6 +17,9 @@ use std::process::ExitCode;
 
 use args::{Arguments, Command};
 
+/// For example `0.2.0+1a2b3c4d`.
+const VERSION: &str = env!("VERSION_WITH_COMMIT");
+
 fn main() -> ExitCode {
     flotilla_types::keep_freed_memory();
     #[cfg(feature = "planted-defects")]

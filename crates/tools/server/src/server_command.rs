@@ -109,7 +109,7 @@ fn introduce(loaded: &Loaded) {
         tracing::warn!("{warning}");
     }
     tracing::info!(
-        version = env!("CARGO_PKG_VERSION"),
+        version = crate::VERSION,
         node = %config.node,
         cluster = config.cluster.name,
         cluster_id = %config.cluster.id,

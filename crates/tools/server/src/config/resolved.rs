@@ -47,6 +47,7 @@ const CLUSTER_ID_NAMESPACE: uuid::Uuid =
 pub(crate) struct ServerConfig {
     pub(crate) node: NodeId,
     pub(crate) zone: Option<Zone>,
+    pub(crate) ready_file: Option<PathBuf>,
     pub(crate) cluster: ClusterConfig,
     pub(crate) listen: ListenConfig,
     /// The advertised addresses of this node.
@@ -151,6 +152,7 @@ impl ServerConfig {
         Ok(Self {
             node,
             zone: checked.get(&settings::NODE_ZONE),
+            ready_file: checked.get(&settings::NODE_READY_FILE),
             cluster: ClusterConfig {
                 id: cluster_id(&name),
                 name,

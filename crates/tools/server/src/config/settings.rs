@@ -72,6 +72,9 @@ settings! {
     NODE_ZONE: ZoneOrOff = ZoneOrOff, "node.zone", default Some(&"off"),
         "Zone or rack of this node. With three or more zones, replicas are placed so that the loss of one zone stops \
          no writes. Kafka's clients see it as the rack. After a change, run `flotilla cluster rebalance`.";
+    NODE_READY_FILE: FilePathOrOff = FilePathOrOff, "node.ready_file", default Some(&"off"),
+        "File whose modification time the node updates every second while it is ready. It is for health checks that \
+         cannot call /readyz, such as that of the container image. Its contents are not changed.";
     NODE_MEMORY_BYTES_MAX: Number = Number::bytes(0, 1_024 * TIB), "node.memory_bytes_max", default None,
         resolved |config| config.memory.limit_bytes,
         "Memory that the node may use, at least 134217728 (128 MiB). By default the limit of its cgroup, or else the memory \

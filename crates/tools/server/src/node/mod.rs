@@ -19,6 +19,7 @@ mod observation;
 mod open_files;
 mod peer_links;
 mod ports;
+mod ready_file;
 mod reload_signal;
 mod restored_signal;
 mod running;
@@ -112,7 +113,9 @@ pub(crate) async fn run(
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());
     let announcing = announce_ready(node.broker(), stop_signals.audience());
+    let updating = ready_file::update_while_ready(config.ready_file.clone(), status.clone());
     tasks.spawn(last.clone().run_until_cancelled_owned(announcing));
+    tasks.spawn(last.clone().run_until_cancelled_owned(updating));
     tokio::select! {
         () = stop_signals.stop() => {}
         reason = node.failure() => return Err(NodeError::Failed { reason }),

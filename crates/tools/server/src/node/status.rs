@@ -155,7 +155,7 @@ impl NodeStatus for Status {
             node: self.node,
             cluster: self.cluster,
             cluster_name: self.cluster_name.clone(),
-            version: env!("CARGO_PKG_VERSION"),
+            version: crate::VERSION,
             uptime: self.started.elapsed(),
             not_ready,
             checks,

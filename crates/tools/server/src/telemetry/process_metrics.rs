@@ -21,7 +21,7 @@ pub(super) fn describe() {
     describe_gauge!(START, "Start of the process in seconds since 1970");
     gauge!(START).set(SystemClock.now().as_millis() as f64 / 1_000.0);
     describe_gauge!(BUILD, "Always 1; the label contains the version");
-    gauge!(BUILD, "version" => env!("CARGO_PKG_VERSION")).set(1.0);
+    gauge!(BUILD, "version" => crate::VERSION).set(1.0);
 }
 
 /// Records the current values. A metric whose value is not available keeps its previous value.
