@@ -104,6 +104,9 @@ struct Run {
     /// A setting for every node, such as `log.level="debug"`. Overrides the default of chaos runs. May be repeated.
     #[arg(long = "set", value_name = "KEY=TOML", value_parser = setting)]
     settings: Vec<(String, String)>,
+    /// Start the nodes with this binary of an earlier release. Each rolling-restart upgrades one of them, after 30 seconds.
+    #[arg(long, value_name = "BINARY")]
+    upgrade_from: Option<PathBuf>,
     /// Target rate of all workloads together, in records per second.
     #[arg(long, default_value_t = 5_000)]
     rate: u32,
@@ -188,6 +191,7 @@ async fn start_run(run: &Run) -> anyhow::Result<ExitCode> {
         clocks: Clocks::Shared,
         zones: run.zones,
         settings: run.settings.clone(),
+        upgrade_from: run.upgrade_from.clone(),
     };
     match run.world {
         WorldKind::Full => {
@@ -203,8 +207,10 @@ async fn start_run(run: &Run) -> anyhow::Result<ExitCode> {
             Box::pin(run_and_report(run, &world)).await
         }
         WorldKind::Containers => {
-            if run.zones.is_some() {
-                bail!("--zones does not apply to containers: the compose file has their settings");
+            if run.zones.is_some() || run.upgrade_from.is_some() {
+                bail!(
+                    "--zones and --upgrade-from do not apply to containers: the compose file has their settings"
+                );
             }
             refuse_impossible(&run.faults, &ContainerWorld::FAULT_KINDS)?;
             let world = ContainerWorld::start(&run.compose_file).await?;

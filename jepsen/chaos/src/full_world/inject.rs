@@ -264,11 +264,21 @@ impl Site {
     }
 
     async fn restart_by_turns(&mut self) -> anyhow::Result<(Vec<NodeId>, String)> {
+        let clients = addresses(self)?.client;
+        if let Some(upgrade) = &mut self.upgrade
+            && let Some((id, binary)) = upgrade.next_step(&clients).await?
+        {
+            self.stop(id).await?;
+            self.cluster.node_mut(id)?.use_binary(binary);
+            self.cluster.start_node(id)?;
+            self.is_ready(id).await?;
+            return Ok((Vec::new(), format!("upgraded {}", id.name())));
+        }
         for id in self.cluster.ids() {
             // A node that was started a moment ago may not be ready yet.
             if self.cluster.node_mut(id)?.status() == Status::Up && self.is_ready(id).await? {
                 // Another fault may forbid it for as long as this one lasts.
-                if !wait_until_stoppable(&addresses(self)?.client, id, STOP_CHECK_TIMEOUT).await? {
+                if !wait_until_stoppable(&clients, id, STOP_CHECK_TIMEOUT).await? {
                     let what = format!(
                         "restarted one node after the other, until {} could not be stopped",
                         id.name()

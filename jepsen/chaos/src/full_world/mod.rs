@@ -16,11 +16,12 @@ mod other_cluster;
 mod restart;
 mod rules;
 mod site;
+mod upgrade;
 
 use std::fs;
 use std::io;
 use std::num::NonZeroU64;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::bail;
@@ -35,6 +36,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, sleep};
 
 use self::site::{ActiveFault, Site};
+use self::upgrade::Upgrade;
 use crate::fault::{Fault, FaultKind, REPLICAS};
 use crate::leaders::busiest_leader;
 use crate::world::{FaultNote, World};
@@ -72,6 +74,8 @@ pub struct NodeOptions {
     pub zones: Option<NonZeroU64>,
     /// Settings by key, with values in TOML. They override the defaults of chaos runs.
     pub settings: Vec<(String, String)>,
+    /// The binary with which the nodes start. Each rolling restart upgrades one of them.
+    pub upgrade_from: Option<PathBuf>,
 }
 
 /// A cluster whose disks and links can fail. The nodes are stopped when this value is dropped.
@@ -148,7 +152,7 @@ impl FullWorld {
         let cluster = Cluster::start(ClusterOptions {
             nodes: node_count as u64,
             zones: options.zones,
-            binary: binary.to_owned(),
+            binary: options.upgrade_from.as_deref().unwrap_or(binary).to_owned(),
             directory: directory.path().join("cluster"),
             disks,
             settings: settings.chain(options.settings.iter().cloned()).collect(),
@@ -165,6 +169,13 @@ impl FullWorld {
             _directory: directory,
         };
         let mut site = world.site.lock().await;
+        if options.upgrade_from.is_some() {
+            site.upgrade = Some(Upgrade::new(
+                &std::path::absolute(binary)?,
+                site.cluster.ids(),
+                seed,
+            ));
+        }
         site.cluster.wait_all_ready(READY_TIMEOUT).await?;
         *world.addresses.lock() = addresses(&site)?;
         drop(site);
@@ -342,6 +353,9 @@ impl World for FullWorld {
         let mut site = self.site.lock().await;
         let mut reported = site.cluster.panics();
         reported.extend(site.breaches.clone());
+        if !site.upgrade.as_ref().is_none_or(Upgrade::is_complete) {
+            reported.push("the upgrade is not complete".to_owned());
+        }
         for id in site.cluster.ids() {
             if let Ok(node) = site.cluster.node_mut(id)
                 && let Status::Ended(status) = node.status()

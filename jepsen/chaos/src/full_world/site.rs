@@ -9,6 +9,7 @@ use flotilla_harness::http::{HttpRequest, ask_once};
 
 use super::operator::NodeRepair;
 use super::rules::Situation;
+use super::upgrade::Upgrade;
 use crate::fault::{Fault, FaultKind};
 
 /// Timeout for reading the metrics of a node.
@@ -54,6 +55,7 @@ pub(super) struct Site {
     pub(super) keeps_majority: bool,
     /// Number of operator steps so far. Alternating clocks change at every step.
     pub(super) beat: u64,
+    pub(super) upgrade: Option<Upgrade>,
 }
 
 /// An active fault and the affected nodes.
@@ -78,6 +80,7 @@ impl Site {
             copies,
             keeps_majority: false,
             beat: 0,
+            upgrade: None,
         }
     }
 

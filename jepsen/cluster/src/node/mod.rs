@@ -189,6 +189,11 @@ impl Node {
         command
     }
 
+    /// Takes effect at the next start.
+    pub fn use_binary(&mut self, binary: PathBuf) {
+        self.binary = binary;
+    }
+
     pub fn log_file(&self) -> PathBuf {
         self.process.log_file()
     }
