@@ -1,28 +1,45 @@
-# One node of Flotilla. The binary comes from `make build`, so that the image holds nothing else:
-# `make image` does both. It is built on the release of Debian that it runs on.
+# One node of Flotilla:
 #
+#   docker build --tag flotilla .
 #   docker run -p 7400:7400 -p 7402:7402 flotilla
 #
-# Everybody who reaches these ports may do everything, unless `auth.enabled` is set.
+# Every client that reaches these ports has full access, unless `auth.enabled` is set.
+
+# cluster/image replaces this stage with a binary that is already built. It needs no feature of BuildKit.
+FROM rust:1.95-bookworm AS build
+RUN apt-get update && apt-get install --yes --no-install-recommends libclang-dev && rm -rf /var/lib/apt/lists/*
+WORKDIR /source
+COPY . .
+# With `dev`, the build takes half the time, and the binary is not optimised.
+ARG PROFILE=dist
+# For `flotilla --version`, if the sources are not a clone.
+ARG SOURCE_COMMIT
+RUN .ci/rocksdb build && \
+    ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR=$(.ci/rocksdb path) CARGO_INCREMENTAL=0 CARGO_PROFILE_DIST_DEBUG=false \
+    cargo build --locked --profile "$PROFILE" --package flotilla && \
+    cluster/image-files target/*/flotilla /out && \
+    rm -r target
+
 FROM debian:bookworm-slim
+LABEL org.opencontainers.image.title=Flotilla org.opencontainers.image.licenses=Apache-2.0
 
 # A volume at /etc/flotilla gets the owner of the directory. The nodes of the compose file share a key there.
 RUN useradd --system --uid 7400 --home-dir /var/lib/flotilla --create-home --shell /usr/sbin/nologin flotilla && \
     install --directory --owner flotilla /etc/flotilla
-COPY flotilla entrypoint /usr/local/bin/
-# For subscriptions with https endpoints, and issuers of tokens.
-COPY ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /out/ /
 
-USER flotilla
+# A number, so that Kubernetes can verify `runAsNonRoot`.
+USER 7400
 WORKDIR /var/lib/flotilla
 VOLUME /var/lib/flotilla
 
 # gRPC, peers, HTTP, text, and Kafka Connect's REST interface if `listen.connect` is set.
 EXPOSE 7400 7401 7402 7403 8083
 
-# The image has no HTTP client, and needs none for one line.
+# Unlike a request to /readyz, this works with any address, with TLS, and if clients need certificates.
+ENV FLOTILLA_NODE_READY_FILE=/dev/shm/flotilla-ready
 HEALTHCHECK --interval=2s --timeout=2s --start-period=30s --retries=5 \
-    CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/7402 && printf 'GET /readyz HTTP/1.0\r\n\r\n' >&3 && head -n 1 <&3 | grep -q ' 200 '"]
+    CMD find "$FLOTILLA_NODE_READY_FILE" -newermt '3 seconds ago' | grep -q . || { echo "not ready: /readyz has the reasons"; exit 1; }
 
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["entrypoint"]

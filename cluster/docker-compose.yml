@@ -1,4 +1,4 @@
-# A cluster of three nodes. `make image` builds the image. podman-compose also supports this file.
+# A cluster of three nodes. The first start builds the image, unless it exists. podman-compose also supports this file.
 #
 #   docker-compose --file cluster/docker-compose.yml up --detach
 #
@@ -38,6 +38,8 @@ x-environment: &environment
 services:
   node1:
     <<: *node
+    # The other nodes use the same image.
+    build: ..
     hostname: node1
     environment:
       <<: *environment
