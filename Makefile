@@ -93,6 +93,17 @@ image: $(NODE_TARGET) ## Build the Docker image flotilla:latest (and its base im
 package: build ## Build a Debian package and a tarball
 	@cluster/package/build $(DIST)/flotilla $(CACHE)/package
 
+.PHONY: release
+release: build ## Build package, tarball, image and chart of this commit, with checksums and a list of dependencies (needs Helm or micromamba)
+	@.ci/deps python3
+	@.ci/with-docker cluster/release/build $(DIST)/flotilla $(CACHE)/release
+
+# The crates of the workspace that others can require by version.
+LIBRARIES = $(shell sed -n 's/^\(flotilla-[a-z-]*\) = .* version = .*/\1/p' Cargo.toml)
+.PHONY: crates
+crates: ## Package the Rust libraries and the crates that they need, and compile each from its package
+	@cargo package --locked $(addprefix --package=,$(LIBRARIES))
+
 .PHONY: reference
 reference: dev ## Write the generated pages in docs/, and the dashboards
 	@WRITE_REFERENCE_PAGES=1 $(INTEGRATION) reference_pages_match_the_code
@@ -120,7 +131,7 @@ demo: deps ## Write to a cluster of three nodes, kill one during the run, and co
 
 .PHONY: docker-demo
 docker-demo: image ## Test a container without settings, then run the demo with three containers
-	@.ci/with-docker cluster/test-image
+	@.ci/with-docker sh -c 'cluster/test-image && cluster/test-health-check'
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin demo
 	@.ci/with-docker cluster/demo $(DEV)/demo $(DEMO_ARGS)
 
@@ -396,6 +407,12 @@ chaos-kafka: chaos-librdkafka ## Run chaos for 30 minutes with producers and con
 chaos-transactions: chaos-librdkafka ## Run chaos for 30 minutes with transactions of Rust's and Kafka's clients, and late EndTxn (SECONDS=, CHAOS_ARGS=)
 	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1800) \
 		CHAOS_ARGS="--workloads transactions,kafka-transactions,tail --rate 800 --faults $(KAFKA_FAULTS) $(CHAOS_ARGS)"
+
+RELEASED_WORKLOADS := assigned,compacted,idempotent,pipelined,groups,jobs,http,tail,topics,subscriptions,scheduled,capture,steady,kafka,services
+.PHONY: chaos-upgrade
+chaos-upgrade: chaos-librdkafka ## Upgrade from the previous release node by node, while all its workloads run, in 4 minutes (CHAOS_ARGS=)
+	@released=$$($(WITH_LIBRARIES) .ci/released-binary build) && PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=180 \
+		CHAOS_ARGS="--upgrade-from $$released --workloads $(RELEASED_WORKLOADS) --rate 1500 --faults rolling-restart $(CHAOS_ARGS)"
 
 .PHONY: chaos-archive
 chaos-archive: $(NODE_TARGET) chaos-librdkafka ## Delete all disks under load and restore them from S3, 20 times (ROUNDS=, SEED=, FAULTS=1 for a faulty store; needs micromamba)
