@@ -307,9 +307,10 @@ test-console: dev console ## Test the console in Chromium with real nodes (CONSO
 	@.ci/test-console $(BINARY) $(CONSOLE_TESTS)
 
 .PHONY: test-alerts
-test-alerts: ## Test the alert rules with promtool
+test-alerts: ## Test the alert rules and the dashboards with promtool
 	@.ci/servers prometheus
 	@cd cluster/monitoring && promtool check config prometheus.yml && promtool test rules alerts_test.yaml
+	@tests/monitoring/dashboards.py
 
 .PHONY: test-incident
 test-incident: dev test-alerts ## Cause each critical alert on real nodes with a real Prometheus, in about 7 minutes (needs root)

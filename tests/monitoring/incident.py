@@ -9,7 +9,6 @@ import glob
 import http.server
 import json
 import os
-import re
 import shlex
 import subprocess
 import sys
@@ -19,6 +18,9 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
+from pathlib import Path
+
+import dashboards
 
 BINARY = os.path.abspath(sys.argv[1])
 BASE = int(os.environ.get("INCIDENT_PORT", "26400"))
@@ -166,10 +168,31 @@ def check_metrics():
     for node in NODES:
         subprocess.run(["promtool", "check", "metrics"], input=request(url(node, "/metrics")), text=True, check=True)
     assert len(query("flotilla_cluster_partitions")) == 1
-    panels = [(path, panel) for path in sorted(glob.glob("grafana/dashboards/*")) for panel in json.load(open(path))["panels"]]
-    expression = lambda panel: re.sub(r"\$[a-z]+", ".*", panel["targets"][0]["expr"].replace("$__rate_interval", "1m"))
-    empty = [f"{os.path.basename(path)}: {panel['title']}" for path, panel in panels if not query(expression(panel))]
-    say(f"{len(panels)} queries of dashboards are valid; these have no data in this cluster: {', '.join(empty)}")
+    expect_dashboards("present", ["ready", "ready", "ready"])
+    empty = [name for name, results in read_dashboards().items() if not results[0]]
+    say(f"these panels have no data in this cluster: {', '.join(empty)}")
+
+
+def read_dashboards():
+    """The results of the queries of each panel."""
+    cluster = query("up")[0]["metric"].get("cluster", "")
+    panels = dashboards.panels(Path("grafana/dashboards"))
+    return {name: [query(one) for one in dashboards.expressions(panel, cluster)] for name, panel in panels.items()}
+
+
+def expect_dashboards(majority, nodes):
+    def agree():
+        results = read_dashboards()
+        values = lambda name: [int(one["value"][1]) for one in sorted(results[name][0], key=lambda one: str(one["metric"]))]
+        return (
+            values("cluster stat Majority") == [["no node responds", "lost", "present"].index(majority)]
+            and values("cluster stat Nodes down") == [nodes.count("down")]
+            and values("cluster table Nodes") == [["not scraped", "down", "not ready", "ready"].index(node) for node in nodes]
+            and bool(values("cluster stat Partitions without a leader")) == (majority == "present")
+        )
+
+    until(f"the dashboards show {majority} and {nodes}", 30, agree)
+    say(f"dashboards: majority {majority}, nodes {nodes}")
 
 
 def restart_each_node():
@@ -209,12 +232,18 @@ def kill_nodes():
     kill("node-3")
     expect_alerts(dict.fromkeys(["FlotillaNodeDown", "FlotillaPartitionsWithoutLeader"], time.monotonic()))
     expect_findings("node-down", "leaderless", "under-replicated")
+    expect_dashboards("present", ["ready", "ready", "down"])
     say("a second node dies")
     kill("node-2")
     expect_alerts({"FlotillaNoMajority": time.monotonic()})
     expect_findings("no-majority")
-    start_node(2)
-    start_node(3)
+    expect_dashboards("lost", ["not ready", "down", "down"])
+    say("the last node dies")
+    kill("node-1")
+    expect_dashboards("no node responds", ["down", "down", "down"])
+    for node in NODES:
+        start_node(node)
+    wait_until_well()
     until("the alerts end", ALERT_LIMIT, lambda: not firing())
     history = json.loads(request(url(3, "/v1/history?metric=nodes_down")))
     say(f"nodes that were down, by minute, as node 3 tells it: {history['series'][0]['values']}")

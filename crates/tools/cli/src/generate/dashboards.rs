@@ -1,159 +1,379 @@
-//! The content of the dashboards.
+//! The content of the dashboards. The thresholds are those of the alert rules.
 //!
 //! In a query, `$all` selects the cluster, `$selected` also the values of the variable of the dashboard, and `$interval` is the
-//! range for rates.
+//! range for rates. [`FRAGMENTS`] has further abbreviations.
+
+use super::panel::Scale::{CriticalBelow, CriticalFrom, Neutral, States, WarningFrom};
+use super::panel::{Chart, Figure, Scale, Table, chart, figure};
 
 pub(super) struct Dashboard {
     pub(super) title: &'static str,
     /// A label to select by, and a metric that has all of its values.
     pub(super) variable: Option<(&'static str, &'static str)>,
-    pub(super) panels: &'static [Panel],
-}
-
-pub(super) struct Panel {
-    pub(super) title: &'static str,
-    /// As Grafana names it.
-    pub(super) unit: &'static str,
-    pub(super) legend: &'static str,
-    pub(super) query: &'static str,
-}
-
-const fn panel(
-    title: &'static str,
-    unit: &'static str,
-    legend: &'static str,
-    query: &'static str,
-) -> Panel {
-    Panel {
-        title,
-        unit,
-        legend,
-        query,
-    }
+    pub(super) figures: &'static [Figure],
+    pub(super) tables: &'static [Table],
+    pub(super) charts: &'static [Chart],
 }
 
 #[rustfmt::skip]
+pub(super) const FRAGMENTS: &[(&str, &str)] = &[
+    // The `NODE_STATE` of each node. It needs no majority. A pod that is deleted or pending has no `up`, so the last term remembers it.
+    ("$node_state", concat!(
+        "(max by (instance) (flotilla_node_ready{$all}) + 2",
+        r#" or max by (instance) (up{job="flotilla",$all}) + 1"#,
+        r#" or max by (instance) (max_over_time(up{job="flotilla",$all}[$__range])) * 0)"#)),
+    // Empty if the metrics of the cluster may lack series. A sum or maximum of the others would look too good.
+    ("$complete",
+        "(max(flotilla_cluster_leaderless_partitions{$all}) + max(flotilla_cluster_survey_failed{$all}) == 0)"),
+    // The `WORK_STATE` of each subscription and connector.
+    ("$push_state", concat!(
+        r#"min by (subscription, phase) (flotilla_push_phase{$selected,phase=~"failing|breaker-open|unassigned"} * 0"#,
+        " or flotilla_push_phase{$selected} * 0 and on (subscription) flotilla_push_paused_by_failure{$selected} == 1",
+        r#" or flotilla_push_phase{$selected,phase="delivering"} * 2 or flotilla_push_phase{$selected})"#)),
+    ("$capture_state", concat!(
+        r#"min by (connector, phase) (flotilla_connector_phase{$selected,phase=~"failing|stopped|unassigned"} * 0"#,
+        r#" or flotilla_connector_phase{$selected,phase=~"copying|streaming"} * 2 or flotilla_connector_phase{$selected})"#)),
+    ("$disk_used", "(1 - flotilla_storage_disk_free_bytes{$all} / flotilla_storage_disk_bytes{$all})"),
+    ("$memory_used", "(flotilla_memory_anonymous_bytes{$all} / flotilla_memory_limit_bytes{$all})"),
+    ("$cores", r#"rate(process_cpu_seconds_total{job="flotilla",$all}[$interval])"#),
+    ("$connections", concat!(
+        r#"(label_replace(flotilla_grpc_connections{$all}, "interface", "gRPC", "", "")"#,
+        r#" or label_replace(flotilla_http_connections{$all}, "interface", "HTTP", "", "")"#,
+        r#" or label_replace(flotilla_kafka_connections{$all}, "interface", "Kafka", "", "")"#,
+        r#" or label_replace(flotilla_text_connections{$all}, "interface", "text", "", ""))"#)),
+    ("$refused", concat!(
+        r#"(label_replace(rate(flotilla_grpc_connections_refused_total{$all}[$interval]), "interface", "gRPC", "", "")"#,
+        r#" or label_replace(rate(flotilla_http_connections_refused_total{$all}[$interval]), "interface", "HTTP", "", "")"#,
+        r#" or label_replace(rate(flotilla_kafka_connections_refused_total{$all}[$interval]), "interface", "Kafka", "", "")"#,
+        r#" or label_replace(rate(flotilla_text_connections_refused_total{$all}[$interval]), "interface", "text", "", ""))"#)),
+];
+
+/// The first row of every dashboard. It explains why other panels have no data.
+#[rustfmt::skip]
+pub(super) const STATUS: &[Figure] = &[
+    figure("Majority", "none", States(&[("no node responds", "red"), ("lost", "red"), ("present", "green")]),
+        "clamp_min(max($node_state) - 1, 0)"),
+    // The leader of the metadata knows which nodes were removed on purpose. Without it, only the scrapes are left.
+    figure("Nodes down", "short", CriticalFrom(1.0),
+        "sum(1 - min by (node) (flotilla_cluster_node_up{$all})) or count($node_state < 2)"),
+    figure("Partitions without a leader", "short", CriticalFrom(1.0),
+        "max(flotilla_cluster_leaderless_partitions{$all})"),
+];
+
+const NODE_STATE: Scale = States(&[
+    ("not scraped", "orange"),
+    ("down", "red"),
+    ("not ready", "red"),
+    ("ready", "green"),
+]);
+const WORK_STATE: Scale = States(&[
+    ("failing", "red"),
+    ("not running", "blue"),
+    ("running", "green"),
+]);
+
+#[rustfmt::skip]
+const NODES: Table = Table { title: "Nodes", key: "instance", columns: &[
+    figure("State", "none", NODE_STATE,
+        "$node_state"),
+    figure("Uptime", "s", Neutral,
+        r#"time() - max by (instance) (process_start_time_seconds{job="flotilla",$all})"#),
+    figure("Led partitions", "short", Neutral,
+        "max by (instance) (flotilla_broker_led_partitions{$selected})"),
+    figure("Disk used", "percentunit", WarningFrom(0.85),
+        "max by (instance) ($disk_used)"),
+    figure("Memory used", "percentunit", WarningFrom(0.85),
+        "max by (instance) ($memory_used)"),
+    figure("Processor cores", "short", Neutral,
+        "sum by (instance) ($cores) and $node_state >= 2"),
+    figure("Connections", "short", Neutral,
+        "sum by (instance) ($connections)"),
+] };
+
+#[rustfmt::skip]
 pub(super) const ALL: &[Dashboard] = &[
-    Dashboard { title: "Cluster", variable: None, panels: &[
-        panel("Nodes that are up", "short", "node {{node}}",
-            "max by (node) (flotilla_cluster_node_up{$selected})"),
-        panel("Partitions without a leader", "short", "{{cluster}}",
+    Dashboard { title: "Cluster", variable: None, figures: &[
+        figure("Under-replicated partitions", "short", WarningFrom(1.0),
+            "max(flotilla_cluster_under_replicated_partitions{$selected})"),
+        figure("Produced records", "cps", Neutral,
+            "sum(rate(flotilla_broker_produce_records_total{$selected}[$interval]))"),
+        figure("Produce latency, p99", "s", WarningFrom(0.5),
+            "histogram_quantile(0.99, sum by (le) (rate(flotilla_broker_produce_seconds_bucket{$selected}[$interval]))) and $complete"),
+        figure("Fullest disk", "percentunit", WarningFrom(0.85),
+            "max($disk_used)"),
+    ], tables: &[
+        NODES,
+        Table { title: "Firing alerts", key: "alertname, severity", columns: &[
+            figure("Count", "short", WarningFrom(1.0),
+                r#"count by (alertname, severity) (ALERTS{$all,alertname=~"Flotilla.*",alertstate="firing"})"#),
+        ] },
+    ], charts: &[
+        chart("Nodes that are up", "short", "{{instance}}",
+            "$node_state >= bool 2"),
+        chart("Nodes that are ready", "short", "{{instance}}",
+            "$node_state == bool 3"),
+        chart("Partitions without a leader", "short", "{{cluster}}",
             "max by (cluster) (flotilla_cluster_leaderless_partitions{$selected})"),
-        panel("Under-replicated partitions", "short", "{{cluster}}",
+        chart("Under-replicated partitions", "short", "{{cluster}}",
             "max by (cluster) (flotilla_cluster_under_replicated_partitions{$selected})"),
-        panel("Produced records", "cps", "{{instance}}",
+        chart("Produced records", "cps", "{{instance}}",
             "sum by (instance) (rate(flotilla_broker_produce_records_total{$selected}[$interval]))"),
-        panel("Produce latency, p99", "s", "{{instance}}",
+        chart("Produce latency, p99", "s", "{{instance}}",
             "histogram_quantile(0.99, sum by (le, instance) (rate(flotilla_broker_produce_seconds_bucket{$selected}[$interval])))"),
-        panel("Errors", "cps", "{{code}}",
+        chart("Errors", "cps", "{{code}}",
             "sum by (code) (rate(flotilla_broker_errors_total{$selected}[$interval]))"),
-        panel("Free disk space", "percentunit", "{{instance}}",
+        chart("Free disk space", "percentunit", "{{instance}}",
             "flotilla_storage_disk_free_bytes{$selected} / flotilla_storage_disk_bytes{$selected}"),
-        panel("Led partitions", "short", "{{instance}}",
+        chart("Led partitions", "short", "{{instance}}",
             "flotilla_broker_led_partitions{$selected}"),
-        panel("Leader changes", "cps", "{{cluster}}",
+        chart("Leader changes", "cps", "{{cluster}}",
             "sum by (cluster) (rate(flotilla_cluster_leader_changes_total{$selected}[$interval]))"),
-        panel("gRPC calls", "cps", "{{method}} {{status}}",
-            "sum by (method, status) (rate(flotilla_grpc_request_seconds_count{$selected}[$interval]))"),
-        panel("HTTP requests", "cps", "{{route}} {{status}}",
-            "sum by (route, status) (rate(flotilla_http_request_seconds_count{$selected}[$interval]))"),
-        panel("Memory", "bytes", "{{instance}}",
-            r#"process_resident_memory_bytes{job="flotilla",$selected}"#),
-        panel("Age of the last recovery point", "s", "{{cluster}}",
+        chart("Age of the last recovery point", "s", "{{cluster}}",
             "min by (cluster) (flotilla_archive_point_age_seconds{$selected})"),
-        panel("Bytes that wait for the archive", "bytes", "{{cluster}}",
+        chart("Bytes that wait for the archive", "bytes", "{{cluster}}",
             "max by (cluster) (flotilla_archive_waiting_bytes{$selected})"),
-        panel("Size of the archived records", "bytes", "{{cluster}}",
+        chart("Size of the archived records", "bytes", "{{cluster}}",
             "max by (cluster) (flotilla_archive_bytes{$selected})"),
-        panel("Requests to the archive", "cps", "{{operation}}",
+        chart("Requests to the archive", "cps", "{{operation}}",
             "sum by (operation) (rate(flotilla_archive_requests_total{$selected}[$interval]))"),
-        panel("Errors of the archive", "cps", "{{operation}}",
+        chart("Errors of the archive", "cps", "{{operation}}",
             "sum by (operation) (rate(flotilla_archive_errors_total{$selected}[$interval]))"),
     ] },
-    Dashboard { title: "Topics", variable: Some(("topic", "flotilla_topic_records")), panels: &[
-        panel("Produced records", "cps", "{{topic}}",
+    Dashboard { title: "Nodes", variable: None, figures: &[
+        figure("Processor cores", "short", Neutral,
+            "sum($cores)"),
+        figure("Highest memory use", "percentunit", WarningFrom(0.85),
+            "max($memory_used)"),
+        figure("Connections", "short", Neutral,
+            "sum($connections)"),
+        figure("Kafka requests", "reqps", Neutral,
+            "sum(rate(flotilla_kafka_requests_total{$selected}[$interval]))"),
+    ], tables: &[
+        NODES,
+        Table { title: "Versions", key: "version", columns: &[
+            figure("Nodes", "short", Neutral,
+                "count by (version) (flotilla_build_info{$selected})"),
+        ] },
+    ], charts: &[
+        chart("Processor time, in cores", "short", "{{instance}}",
+            "$cores"),
+        chart("Resident memory", "bytes", "{{instance}}",
+            r#"process_resident_memory_bytes{job="flotilla",$selected}"#),
+        chart("Memory used, of the limit", "percentunit", "{{instance}}",
+            "$memory_used"),
+        chart("Memory pools used", "percentunit", "{{instance}}: {{pool}}",
+            "flotilla_memory_pool_used_bytes{$selected} / flotilla_memory_pool_capacity_bytes{$selected}"),
+        chart("Requests that wait for memory", "short", "{{pool}}",
+            "sum by (pool) (flotilla_memory_pool_waiting_requests{$selected})"),
+        chart("Open files", "short", "{{instance}}",
+            r#"process_open_fds{job="flotilla",$selected}"#),
+        chart("Connections by node", "short", "{{instance}}",
+            "sum by (instance) ($connections)"),
+        chart("Connections by interface", "short", "{{interface}} {{port}}",
+            "sum by (interface, port) ($connections)"),
+        chart("Refused connections", "cps", "{{interface}} {{port}}",
+            "sum by (interface, port) ($refused)"),
+        chart("Kafka requests by type", "reqps", "{{request}}",
+            "sum by (request) (rate(flotilla_kafka_requests_total{$selected}[$interval]))"),
+        chart("Kafka requests by node", "reqps", "{{instance}}",
+            "sum by (instance) (rate(flotilla_kafka_requests_total{$selected}[$interval]))"),
+        chart("gRPC calls", "cps", "{{method}} {{status}}",
+            "sum by (method, status) (rate(flotilla_grpc_request_seconds_count{$selected}[$interval]))"),
+        chart("HTTP requests", "cps", "{{route}} {{status}}",
+            "sum by (route, status) (rate(flotilla_http_request_seconds_count{$selected}[$interval]))"),
+    ] },
+    Dashboard { title: "Topics", variable: Some(("topic", "flotilla_topic_records")), figures: &[
+        figure("Produced bytes", "Bps", Neutral,
+            "sum(rate(flotilla_topic_produced_bytes_total{$selected}[$interval]))"),
+        figure("Fetched bytes", "Bps", Neutral,
+            "sum(rate(flotilla_topic_fetched_bytes_total{$selected}[$interval]))"),
+        figure("Size of one replica", "bytes", Neutral,
+            "sum(max by (topic) (flotilla_topic_stored_bytes{$selected})) and $complete"),
+    ], tables: &[
+        Table { title: "Topics", key: "topic", columns: &[
+            figure("Size of one replica", "bytes", Neutral,
+                "max by (topic) (flotilla_topic_stored_bytes{$selected})"),
+            figure("Records", "short", Neutral,
+                "max by (topic) (flotilla_topic_records{$selected})"),
+            figure("Produced records", "cps", Neutral,
+                "sum by (topic) (rate(flotilla_topic_produced_records_total{$selected}[$interval]))"),
+            figure("Age of the oldest record", "s", Neutral,
+                "max by (topic) (flotilla_topic_age_seconds{$selected})"),
+        ] },
+    ], charts: &[
+        chart("Produced records", "cps", "{{topic}}",
             "topk(20, sum by (topic) (rate(flotilla_topic_produced_records_total{$selected}[$interval])))"),
-        panel("Produced bytes", "Bps", "{{topic}}",
+        chart("Produced bytes", "Bps", "{{topic}}",
             "topk(20, sum by (topic) (rate(flotilla_topic_produced_bytes_total{$selected}[$interval])))"),
-        panel("Fetched bytes", "Bps", "{{topic}}",
+        chart("Fetched bytes", "Bps", "{{topic}}",
             "topk(20, sum by (topic) (rate(flotilla_topic_fetched_bytes_total{$selected}[$interval])))"),
-        panel("Records", "short", "{{topic}}",
+        chart("Records", "short", "{{topic}}",
             "topk(20, max by (topic) (flotilla_topic_records{$selected}))"),
-        panel("Size of one replica", "bytes", "{{topic}}",
+        chart("Size of one replica", "bytes", "{{topic}}",
             "topk(20, max by (topic) (flotilla_topic_stored_bytes{$selected}))"),
-        panel("Age of the oldest record", "s", "{{topic}}",
+        chart("Age of the oldest record", "s", "{{topic}}",
             "topk(20, max by (topic) (flotilla_topic_age_seconds{$selected}))"),
     ] },
-    Dashboard { title: "Integrations", variable: Some(("integration", "flotilla_topic_records")), panels: &[
-        panel("Produced records", "cps", "{{integration}}",
+    Dashboard { title: "Integrations", variable: Some(("integration", "flotilla_topic_records")), figures: &[
+        figure("Largest lag", "s", WarningFrom(300.0),
+            "max(flotilla_group_lag_seconds{$selected}) and $complete"),
+        figure("Largest push lag", "s", WarningFrom(900.0),
+            "max(flotilla_integration_push_lag_seconds{$selected}) and $complete"),
+        figure("Dead letters", "short", WarningFrom(1.0),
+            "sum(max by (subscription) (flotilla_integration_dead_letters{$selected})) and $complete"),
+    ], tables: &[
+        Table { title: "Integrations", key: "integration", columns: &[
+            figure("Size of one replica", "bytes", Neutral,
+                "max by (integration) (flotilla_topic_stored_bytes{$selected})"),
+            figure("Records", "short", Neutral,
+                "max by (integration) (flotilla_topic_records{$selected})"),
+            figure("Produced records", "cps", Neutral,
+                "sum by (integration) (rate(flotilla_topic_produced_records_total{$selected}[$interval]))"),
+            figure("Largest lag", "s", WarningFrom(300.0),
+                "max by (integration) (flotilla_group_lag_seconds{$selected})"),
+            figure("Largest push lag", "s", WarningFrom(900.0),
+                "max by (integration) (flotilla_integration_push_lag_seconds{$selected})"),
+        ] },
+    ], charts: &[
+        chart("Produced records", "cps", "{{integration}}",
             "sum by (integration) (rate(flotilla_topic_produced_records_total{$selected}[$interval]))"),
-        panel("Produced bytes", "Bps", "{{integration}}",
+        chart("Produced bytes", "Bps", "{{integration}}",
             "sum by (integration) (rate(flotilla_topic_produced_bytes_total{$selected}[$interval]))"),
-        panel("Fetched records", "cps", "{{integration}}",
+        chart("Fetched records", "cps", "{{integration}}",
             "sum by (integration) (rate(flotilla_topic_fetched_records_total{$selected}[$interval]))"),
-        panel("Lag in records", "short", "{{integration}}: {{group}}",
+        chart("Lag in records", "short", "{{integration}}: {{group}}",
             "max by (integration, group) (flotilla_group_lag_records{$selected})"),
-        panel("Lag in time", "s", "{{integration}}: {{group}}",
+        chart("Lag in time", "s", "{{integration}}: {{group}}",
             "max by (integration, group) (flotilla_group_lag_seconds{$selected})"),
-        panel("Size of one replica", "bytes", "{{integration}}",
+        chart("Size of one replica", "bytes", "{{integration}}",
             "max by (integration) (flotilla_topic_stored_bytes{$selected})"),
-        panel("Push lag in messages", "short", "{{integration}}: {{subscription}}",
+        chart("Push lag in messages", "short", "{{integration}}: {{subscription}}",
             "max by (integration, subscription) (flotilla_integration_push_lag_messages{$selected})"),
-        panel("Push lag in time", "s", "{{integration}}: {{subscription}}",
+        chart("Push lag in time", "s", "{{integration}}: {{subscription}}",
             "max by (integration, subscription) (flotilla_integration_push_lag_seconds{$selected})"),
-        panel("Dead letters", "short", "{{integration}}: {{subscription}}",
+        chart("Dead letters", "short", "{{integration}}: {{subscription}}",
             "max by (integration, subscription) (flotilla_integration_dead_letters{$selected})"),
     ] },
-    Dashboard { title: "Groups", variable: Some(("group", "flotilla_group_members")), panels: &[
-        panel("Lag in records", "short", "{{group}}: {{topic}}",
+    Dashboard { title: "Groups", variable: Some(("group", "flotilla_group_members")), figures: &[
+        figure("Largest lag", "s", WarningFrom(300.0),
+            "max(flotilla_group_lag_seconds{$selected}) and $complete"),
+        figure("Stopped groups with lag", "short", WarningFrom(1.0),
+            "sum((max by (group) (flotilla_group_lag_seconds{$selected}) > bool 60) * (max by (group) (flotilla_group_members{$selected}) == bool 0)) and $complete"),
+        figure("Lag in records", "short", Neutral,
+            "sum(max by (group, topic) (flotilla_group_lag_records{$selected})) and $complete"),
+    ], tables: &[
+        Table { title: "Groups", key: "group", columns: &[
+            figure("Members", "short", Neutral,
+                "max by (group) (flotilla_group_members{$selected})"),
+            figure("Lag in records", "short", Neutral,
+                "sum by (group) (max by (group, topic) (flotilla_group_lag_records{$selected}))"),
+            figure("Lag in time", "s", WarningFrom(300.0),
+                "max by (group) (flotilla_group_lag_seconds{$selected})"),
+        ] },
+    ], charts: &[
+        chart("Lag in records", "short", "{{group}}: {{topic}}",
             "topk(20, max by (group, topic) (flotilla_group_lag_records{$selected}))"),
-        panel("Lag in time", "s", "{{group}}: {{topic}}",
+        chart("Lag in time", "s", "{{group}}: {{topic}}",
             "topk(20, max by (group, topic) (flotilla_group_lag_seconds{$selected}))"),
-        panel("Members", "short", "{{group}}",
+        chart("Members", "short", "{{group}}",
             "max by (group) (flotilla_group_members{$selected})"),
-        panel("Records deleted before they were read", "short", "{{group}}",
+        chart("Records deleted before they were read", "short", "{{group}}",
             "sum by (group) (flotilla_broker_group_missed_records_total{$selected})"),
     ] },
-    Dashboard { title: "Push", variable: Some(("subscription", "flotilla_push_phase")), panels: &[
-        panel("Attempts", "cps", "{{subscription}}: {{status}}",
+    Dashboard { title: "Push", variable: Some(("subscription", "flotilla_push_phase")), figures: &[
+        figure("Failing subscriptions", "short", CriticalFrom(1.0),
+            "sum($push_state == bool 0)"),
+        figure("Largest lag", "s", WarningFrom(900.0),
+            "max(flotilla_push_lag_seconds{$selected}) and $complete"),
+        figure("Dead letters", "short", WarningFrom(1.0),
+            r#"sum(max by (name) (flotilla_dead_letters{$all,kind="subscription",name=~"$subscription"})) and $complete"#),
+    ], tables: &[
+        Table { title: "Subscriptions", key: "subscription", columns: &[
+            figure("State", "none", WORK_STATE,
+                "$push_state"),
+            figure("Lag in messages", "short", Neutral,
+                "max by (subscription) (flotilla_push_lag_messages{$selected})"),
+            figure("Lag in time", "s", WarningFrom(900.0),
+                "max by (subscription) (flotilla_push_lag_seconds{$selected})"),
+            figure("Dead letters", "short", WarningFrom(1.0),
+                r#"max by (subscription) (label_replace(flotilla_dead_letters{$all,kind="subscription",name=~"$subscription"}, "subscription", "$1", "name", "(.*)"))"#),
+        ] },
+    ], charts: &[
+        chart("Attempts", "cps", "{{subscription}}: {{status}}",
             "sum by (subscription, status) (rate(flotilla_push_attempts_total{$selected}[$interval]))"),
-        panel("Lag in messages", "short", "{{subscription}}",
+        chart("Lag in messages", "short", "{{subscription}}",
             "max by (subscription) (flotilla_push_lag_messages{$selected})"),
-        panel("Lag in time", "s", "{{subscription}}",
+        chart("Lag in time", "s", "{{subscription}}",
             "max by (subscription) (flotilla_push_lag_seconds{$selected})"),
-        panel("Dead letters", "short", "{{name}}",
+        chart("Dead letters", "short", "{{name}}",
             r#"max by (name) (flotilla_dead_letters{$all,kind="subscription",name=~"$subscription"})"#),
-        panel("Phase", "short", "{{subscription}}: {{phase}}",
+        chart("Phase", "short", "{{subscription}}: {{phase}}",
             "max by (subscription, phase) (flotilla_push_phase{$selected})"),
-        panel("Scheduled messages that wait", "short", "{{cluster}}",
+        chart("Scheduled messages that wait", "short", "{{cluster}}",
             "sum by (cluster) (flotilla_scheduled_waiting_messages{$all})"),
     ] },
-    Dashboard { title: "Connectors", variable: Some(("connector", "flotilla_connector_phase")), panels: &[
-        panel("Changes", "cps", "{{connector}}: {{kind}}",
+    Dashboard { title: "Connectors", variable: Some(("connector", "flotilla_connector_phase")), figures: &[
+        figure("Failing connectors", "short", CriticalFrom(1.0),
+            "sum($capture_state == bool 0)"),
+        figure("Largest lag", "s", Neutral,
+            "max(flotilla_connector_lag_seconds{$selected}) and $complete"),
+        figure("Largest retained log", "bytes", WarningFrom(1_073_741_824.0),
+            "max(flotilla_connector_retained_wal_bytes{$selected}) and $complete"),
+    ], tables: &[
+        Table { title: "Connectors", key: "connector", columns: &[
+            figure("State", "none", WORK_STATE,
+                "$capture_state"),
+            figure("Changes", "cps", Neutral,
+                "sum by (connector) (rate(flotilla_connector_changes_total{$selected}[$interval]))"),
+            figure("Lag in time", "s", Neutral,
+                "max by (connector) (flotilla_connector_lag_seconds{$selected})"),
+            figure("Retained log", "bytes", WarningFrom(1_073_741_824.0),
+                "max by (connector) (flotilla_connector_retained_wal_bytes{$selected})"),
+        ] },
+    ], charts: &[
+        chart("Changes", "cps", "{{connector}}: {{kind}}",
             "sum by (connector, kind) (rate(flotilla_connector_changes_total{$selected}[$interval]))"),
-        panel("Lag in time", "s", "{{connector}}",
+        chart("Lag in time", "s", "{{connector}}",
             "max by (connector) (flotilla_connector_lag_seconds{$selected})"),
-        panel("Lag in bytes", "bytes", "{{connector}}",
+        chart("Lag in bytes", "bytes", "{{connector}}",
             "max by (connector) (flotilla_connector_lag_bytes{$selected})"),
-        panel("Log that the database keeps", "bytes", "{{connector}}",
+        chart("Log that the database keeps", "bytes", "{{connector}}",
             "max by (connector) (flotilla_connector_retained_wal_bytes{$selected})"),
-        panel("Phase", "short", "{{connector}}: {{phase}}",
+        chart("Phase", "short", "{{connector}}: {{phase}}",
             "max by (connector, phase) (flotilla_connector_phase{$selected})"),
-        panel("Dead letters", "cps", "{{connector}}",
+        chart("Dead letters", "cps", "{{connector}}",
             "sum by (connector) (rate(flotilla_connector_dead_letters_total{$selected}[$interval]))"),
     ] },
-    Dashboard { title: "Services", variable: Some(("service", "flotilla_service_instances")), panels: &[
-        panel("Healthy instances", "short", "{{service}}",
+    Dashboard { title: "Services", variable: Some(("service", "flotilla_service_instances")), figures: &[
+        figure("Services down", "short", CriticalFrom(1.0),
+            "sum(max by (service) (flotilla_service_healthy_instances{$selected}) == bool 0)"),
+        figure("Waiting messages", "short", Neutral,
+            "sum(max by (service) (flotilla_service_waiting_messages{$selected})) and $complete"),
+        figure("Dead letters", "short", WarningFrom(1.0),
+            r#"sum(max by (name) (flotilla_dead_letters{$all,kind="service",name=~"$service"})) and $complete"#),
+    ], tables: &[
+        Table { title: "Services", key: "service", columns: &[
+            figure("Healthy instances", "short", CriticalBelow(1.0),
+                "max by (service) (flotilla_service_healthy_instances{$selected})"),
+            figure("Instances", "short", Neutral,
+                "max by (service) (flotilla_service_instances{$selected})"),
+            figure("Waiting messages", "short", Neutral,
+                "max by (service) (flotilla_service_waiting_messages{$selected})"),
+            figure("Dead letters", "short", WarningFrom(1.0),
+                r#"max by (service) (label_replace(flotilla_dead_letters{$all,kind="service",name=~"$service"}, "service", "$1", "name", "(.*)"))"#),
+        ] },
+    ], charts: &[
+        chart("Healthy instances", "short", "{{service}}",
             "max by (service) (flotilla_service_healthy_instances{$selected})"),
-        panel("Messages and calls", "cps", "{{kind}} {{from}} to {{to}}",
+        chart("Messages and calls", "cps", "{{kind}} {{from}} to {{to}}",
             r#"sum by (from, to, kind) (rate(flotilla_service_messages_total{$all,to=~"$service"}[$interval]))"#),
-        panel("Errors", "cps", "{{kind}} to {{to}}",
+        chart("Errors", "cps", "{{kind}} to {{to}}",
             r#"sum by (to, kind) (rate(flotilla_service_errors_total{$all,to=~"$service"}[$interval]))"#),
-        panel("Latency of calls, p99", "s", "{{to}}",
+        chart("Latency of calls, p99", "s", "{{to}}",
             r#"histogram_quantile(0.99, sum by (le, to) (rate(flotilla_service_call_seconds_bucket{$all,to=~"$service"}[$interval])))"#),
-        panel("Waiting messages", "short", "{{service}}",
+        chart("Waiting messages", "short", "{{service}}",
             "max by (service) (flotilla_service_waiting_messages{$selected})"),
-        panel("Dead letters", "short", "{{name}}",
+        chart("Dead letters", "short", "{{name}}",
             r#"max by (name) (flotilla_dead_letters{$all,kind="service",name=~"$service"})"#),
     ] },
 ];

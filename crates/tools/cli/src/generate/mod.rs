@@ -2,6 +2,7 @@
 
 mod dashboards;
 mod grafana;
+mod panel;
 
 use std::fs;
 use std::path::{Path, PathBuf};
