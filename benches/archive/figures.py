@@ -17,7 +17,7 @@ def spread(values: Sequence[float], digits: int = 0) -> str:
 
 
 def table(figures: Sequence[Figure]) -> str:
-    rows = [Figure("", "Measured", "Required", "Aim"), *figures]
+    rows = [Figure("", "Measured", "Threshold", "Target"), *figures]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     rows.insert(1, Figure(*("-" * width for width in widths)))
     return "\n".join(f"| {' | '.join(map(str.ljust, row, widths))} |" for row in rows)
