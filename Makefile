@@ -273,6 +273,11 @@ bench-failover: dev $(NODE_TARGET) ## Make one of two instances of a service unh
 bench-outage: dev $(NODE_TARGET) ## Measure push with 1 % poison messages, and with an endpoint that answers 500 for 10 minutes, in 30 minutes (PART=outage or poison, SECONDS=)
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_OUTAGE_SECONDS=$(or $(SECONDS),600) $(INTEGRATION) --ignored --nocapture --test-threads 1 outage_figures::$(PART)
 
+.PHONY: test-manual
+test-manual: dev ## Run the commands of the README and of docs/ with real nodes (PAGES="README getting-started"; needs root or user namespaces)
+	@.ci/deps curl iproute2 kcat netcat-openbsd openssl postgresql python3
+	@python3 -Bu tests/manual/run.py $(BINARY) $(PAGES)
+
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/languages/test $(BINARY)
