@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # The servers and the data that pages assume. pages.toml calls these functions.
 
+# shellcheck source=tests/manual/steps.sh
+. /tmp/steps.sh
+
 # The cluster of docs/getting-started.md.
 start_cluster() { # OPTION...
     start "flotilla dev --nodes 3 --data-dir /tmp/flotilla $*" 'printed ready:'
@@ -18,6 +21,12 @@ start_cluster_with_authentication() {
 start_machine() { # ID OPTION...
     start "flotilla server --data-dir /tmp/machine-$1 --cluster-name shop --node-id $1 --listen-host 10.0.0.$1 ${*:2} 2>/tmp/machine-$1.log" \
         "nc -z 10.0.0.$1 7401"
+    machines[$1]=$started
+}
+
+stop_machine() { # ID SIGNAL
+    kill -s "$2" "${machines[$1]}"
+    wait_until "flotilla cluster status | grep -E '^ *$1 +no '"
 }
 
 start_founders() { # ID...

@@ -72,7 +72,7 @@ def prepare_directory(page: Path, script: Script) -> Path:
     shutil.copy(page, directory / "page.md")
     for library in ("steps.sh", "fixtures.sh"):
         shutil.copy(HERE / library, directory)
-    (directory / "page.sh").write_text(f". /tmp/steps.sh\n. /tmp/fixtures.sh\n{script.text()}")
+    (directory / "page.sh").write_text(f". /tmp/fixtures.sh\n{script.text()}")
     return directory
 
 
