@@ -1,5 +1,6 @@
 """The rows that share one large tiered topic: memory, replay, join and restore."""
 import concurrent.futures
+import functools
 import os
 import sys
 import time
@@ -24,7 +25,8 @@ FIRST_RECORDS = 15
 
 
 def measure(options: Options, store: Store, directory: Path) -> Iterator[Figure]:
-    with ArchivedCluster(directory / "nodes", options.binary, store, "broker.retention_check_ms=1000") as cluster:
+    limit = [f"node.memory_bytes_max={options.node_mebibytes << 20}"] if options.node_mebibytes else []
+    with ArchivedCluster(directory / "nodes", options.binary, store, "broker.retention_check_ms=1000", *limit) as cluster:
         topic = LargeTopic(options, cluster)
         yield from topic.fill()
         if "replay" in options.rows:
@@ -46,8 +48,8 @@ class LargeTopic:
         self.cluster.create_tiered_topic(TOPIC, self.options.partitions, local_ms=1000)
         tenth = records_in(self.options.megabytes / 10)
         for tenths in FILL_TENTHS:
-            if tenths == 1 and "memory" in self.options.rows:
-                writing = self.peak_memory(lambda: self.write_and_offload(tenth))
+            if "memory" in self.options.rows:
+                writing = self.peak_memory(functools.partial(self.write_and_offload, tenths * tenth))
                 reading = self.peak_memory(lambda: self.cluster.replay(TOPIC, tenth))
                 yield Figure(f"peak memory of a node at {self.size()} archived, MB", f"{writing:.0f} writing, {reading:.0f} reading")
             else:

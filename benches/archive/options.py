@@ -11,6 +11,7 @@ class Options:
     rows: list[str]
     megabytes: int = field(default=10_000, metadata={"help": "archived data for memory, replay, join and restore"})
     partitions: int = field(default=100, metadata={"help": "partitions of that data"})
+    node_mebibytes: int | None = field(default=None, metadata={"help": "memory limit of each node with that data"})
     local_megabytes: int = field(default=1_000, metadata={"help": "further data that stays on the disks, for join"})
     produce_megabytes: int = field(default=1_500, metadata={"help": "data of each turn of produce"})
     produce_turns: int = field(default=3, metadata={"help": "turns with the archive on, and with it off"})

@@ -14,8 +14,9 @@ use super::download::Download;
 use crate::{ArchiveStore, read_blob};
 
 const DOWNLOADS_MAX: usize = 16;
-/// Reading ahead displaces no blob that was wanted within this time.
-const PROTECTION: Duration = Duration::from_secs(2);
+/// Reading ahead displaces no blob that was wanted within this time. A consumer of many partitions takes seconds to return
+/// to one of them.
+const PROTECTION: Duration = Duration::from_secs(30);
 /// What an entry costs beside its blob.
 const ENTRY_BYTES: usize = 1 << 10;
 
@@ -125,4 +126,27 @@ fn place_of(blob: &Blob) -> (String, u64) {
 
 fn cost_of(blob: &Blob) -> usize {
     ENTRY_BYTES + blob.decompressed_length.unwrap_or(blob.length) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+
+    use super::*;
+    use crate::blob::{NewObject, RECORDS};
+
+    #[tokio::test(start_paused = true)]
+    async fn reading_ahead_keeps_the_blob_of_a_slow_reader() {
+        let store = ArchiveStore::new(Arc::new(InMemory::new()), "memory");
+        let write = || NewObject::new(RECORDS, 1).write(&store, Bytes::from_static(b"records"));
+        let (in_use, ahead) = (write().await.unwrap(), write().await.unwrap());
+        let cache = Cache::new(store.clone(), 2 * ENTRY_BYTES);
+        cache.get(&in_use).wait().await.unwrap();
+        let requests = store.request_counts();
+
+        tokio::time::advance(Duration::from_secs(10)).await;
+        cache.read_ahead(&ahead);
+        cache.get(&in_use).wait().await.unwrap();
+        assert_eq!(store.request_counts(), requests);
+    }
 }
