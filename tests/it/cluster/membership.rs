@@ -328,3 +328,27 @@ async fn node_changes_that_would_lose_replicas_are_refused() {
     let status = run(&["status"]).await;
     assert!(status.stdout.contains("DUTY"), "{}", status.stdout);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replacement_names_the_partitions_that_it_cannot_move() {
+    let mut cluster = Cluster::start(4).await;
+    let bootstrap = cluster.bootstrap_argument();
+    let run = async |line: &str| {
+        let words: Vec<_> = line.split(' ').chain([bootstrap.as_str()]).collect();
+        flotilla(&words, "").await
+    };
+    let created = run("topic create pair --replicas 1,4").await;
+    assert_eq!(created.code, Some(0), "{}", created.stderr);
+    cluster.node_mut(NodeId::new(4)).kill();
+
+    let planned = until("the node is down", VISIBLE_TIMEOUT, async || {
+        Some(run("cluster replace 4 --dry-run").await).filter(|plan| plan.code == Some(0))
+    });
+    let warning = planned.await.stderr;
+    assert!(warning.contains("stay unavailable: pair/0."), "{warning}");
+
+    let replaced = run("cluster replace 4 --yes --wait").await;
+    let error = replaced.stderr;
+    assert_eq!(replaced.code, Some(1), "{error}");
+    assert!(error.contains("the removed nodes: pair/0."), "{error}");
+}

@@ -5,6 +5,7 @@ mod placement;
 mod render;
 mod replicas;
 mod status;
+mod stuck_moves;
 
 use clap::{Args, Subcommand};
 use flotilla_client::admin::ReplicaGoal;

@@ -9,11 +9,12 @@ use clap::Args;
 use flotilla_api_json::PlacementChangeBody;
 use flotilla_client::admin::{FactorChange, ReplicaChange, ReplicaGoal};
 use flotilla_client::{
-    Admin, ClientError, ClusterDescription, MoveSubject, NodeId, PlacementGoal, PlacementMove,
-    PlacementOptions, TopicName,
+    Admin, ClusterDescription, MoveSubject, NodeId, PlacementGoal, PlacementMove, PlacementOptions,
+    TopicName,
 };
 use tokio::time::sleep;
 
+use super::stuck_moves;
 use crate::error::CommandError;
 use crate::output::{OutputFormat, Table};
 use crate::prompt::{Ask, Prompt};
@@ -143,7 +144,12 @@ async fn request_change(
         _ => "change the replication factor".to_owned(),
     };
     let changed = admin.change_replicas(goal, options).await;
-    changed.map_err(CommandError::cluster(operation))
+    let mut change = changed.map_err(CommandError::cluster(operation))?;
+    if let ReplicaGoal::Nodes(PlacementGoal::ReplaceNode { node, .. }) = goal {
+        let warning = stuck_moves::predict(&change.placement.moves, *node);
+        change.warnings.extend(warning);
+    }
+    Ok(change)
 }
 
 async fn is_confirmed(
@@ -180,9 +186,7 @@ async fn wait_until_settled(
     let shows_progress = output.can_show_progress(false);
     let mut is_first = true;
     loop {
-        let progress = remaining(goal, admin).await;
-        let Some(progress) = progress.map_err(CommandError::cluster("read the remaining moves"))?
-        else {
+        let Some(progress) = remaining(goal, admin).await? else {
             output.note("all moves are completed");
             return Ok(());
         };
@@ -196,17 +200,21 @@ async fn wait_until_settled(
 }
 
 /// Describes what remains to be done. For a goal that names topics, this needs no right for the cluster.
-async fn remaining(goal: &ReplicaGoal, admin: &Admin) -> Result<Option<String>, ClientError> {
+async fn remaining(goal: &ReplicaGoal, admin: &Admin) -> Result<Option<String>, CommandError> {
+    let failed = CommandError::cluster("read the remaining moves");
     let mut topics: Vec<TopicName> = match goal {
         ReplicaGoal::ReplicationFactor(topics, _) => topics.clone(),
         ReplicaGoal::Reassign(all) => all.iter().map(|one| one.partition.topic.clone()).collect(),
         _ => {
-            let cluster = admin.describe_cluster().await?;
+            let cluster = admin.describe_cluster().await.map_err(failed)?;
+            if let Some(message) = stuck_moves::detect(&cluster) {
+                return Err(CommandError::Check { message });
+            }
             return Ok((!cluster.is_settled()).then(|| describe_progress(&cluster)));
         }
     };
     topics.dedup();
-    let moves = admin.list_moves(&topics).await?;
+    let moves = admin.list_moves(&topics).await.map_err(failed)?;
     let behind: u64 = moves.iter().filter_map(|one| one.lag_entries).sum();
     let count = moves.len();
     Ok((count > 0).then(|| format!("{count} moves remaining; {behind} log entries remaining")))
