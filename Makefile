@@ -278,6 +278,10 @@ test-manual: dev ## Run the commands of the README and of docs/ with real nodes 
 	@.ci/deps curl iproute2 kcat netcat-openbsd openssl postgresql python3
 	@python3 -Bu tests/manual/run.py $(BINARY) $(PAGES)
 
+.PHONY: test-first-steps
+test-first-steps: ## The same for the README and Getting started only
+	@$(MAKE) test-manual PAGES="README getting-started"
+
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/languages/test $(BINARY)

@@ -171,7 +171,15 @@ impl Results {
 
     pub fn to_table(&self) -> String {
         const HEAD: [&str; 9] = [
-            "FIGURE", "UNIT", "MEDIAN", "MIN", "MAX", "N", "MUST", "AIM", "VERDICT",
+            "FIGURE",
+            "UNIT",
+            "MEDIAN",
+            "MIN",
+            "MAX",
+            "N",
+            "THRESHOLD",
+            "TARGET",
+            "VERDICT",
         ];
         let mut rows = vec![HEAD.map(str::to_owned)];
         let figures = self.reports.iter().flat_map(|report| &report.figures);

@@ -303,3 +303,28 @@ async fn problems_with_certificates_are_conditions() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ready_node_touches_its_file_and_reports_its_commit() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "kept").unwrap();
+    let modified = || fs::metadata(&file).unwrap().modified().unwrap();
+    let before = modified();
+    let cluster = Cluster::start_with(ClusterOptions {
+        node_count: 1,
+        settings: vec![("node.ready_file", format!("{:?}", file.path()))],
+    })
+    .await;
+    until("the file is touched", TIMEOUT, async || {
+        (modified() > before).then_some(())
+    })
+    .await;
+    assert_eq!(fs::read_to_string(&file).unwrap(), "kept");
+
+    let printed = flotilla(&["--version"], "").await.stdout;
+    let version = printed.trim().strip_prefix("flotilla ").unwrap();
+    let release = concat!(env!("CARGO_PKG_VERSION"), "+");
+    assert!(version.starts_with(release), "{version}");
+    let log = cluster.nodes()[0].log();
+    assert!(log.contains(version), "{log}");
+}

@@ -1,4 +1,4 @@
-//! Settings files of two other systems. Users of these systems can keep their files.
+//! The short settings files that deployments of the text protocol and of the service registry may already have.
 //!
 //! `config.json` is `{"server": {"host", "port"}, "storage": {"path"}}`, where the port is that of the text
 //! protocol. `config.yaml` has `server.grpc_port` and `server.http_port`, and a section `repositories` about
