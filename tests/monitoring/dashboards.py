@@ -39,11 +39,11 @@ FIGURES: dict[str, list[int | None]] = {
 NODE_STATES = [[3, 3, 3], [3, 3, 1], [2, 1, 1], [1, 1, 1], [0, 0, 0]]
 
 
-def panels(directory: Path) -> dict[str, Any]:
+def panels() -> dict[str, Any]:
     """All panels, by dashboard, type and title."""
     return {
         f"{path.stem} {panel['type']} {panel['title']}": panel
-        for path in sorted(directory.glob("*.json"))
+        for path in sorted(DIRECTORY.glob("*.json"))
         for panel in json.loads(path.read_text())["panels"]
     }
 
@@ -63,7 +63,7 @@ def expectation(expression: str, minute: int, values: dict[str, int]) -> dict[st
 
 
 def main() -> None:
-    shown, expected = panels(DIRECTORY), []
+    shown, expected = panels(), []
     for name, panel in shown.items():
         # No query makes up a value for a cluster that has no series.
         expected += [expectation(one, 0, {}) for one in expressions(panel, "unknown")]

@@ -18,8 +18,8 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from pathlib import Path
 
+sys.dont_write_bytecode = True
 import dashboards
 
 BINARY = os.path.abspath(sys.argv[1])
@@ -153,13 +153,11 @@ def start_everything(service_runs):
     flotilla(f"subscription create hook --topic {TOPIC} --endpoint http://127.0.0.1:{ENDPOINT}/")
     start("consumer", [BINARY, "consume", TOPIC, "--group", "billing"])
     until("the service is registered", 30, register_service)
-    flotilla("service send auth hello")
     threading.Thread(target=keep_busy, args=[service_runs], daemon=True).start()
     for name, what in [("prometheus.yml", "prometheus"), ("alerts.yaml", "alerts")]:
         with open(name, "w") as file:
             file.write(flotilla(f"generate {what}"))
-    flotilla("generate dashboards")
-    start("prometheus", ["prometheus", "--config.file=prometheus.yml", f"--web.listen-address=127.0.0.1:{BASE + 90}"])
+    start("prometheus", ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series", f"--web.listen-address=127.0.0.1:{BASE + 90}"])
     until("Prometheus runs", 60, lambda: request(f"{PROMETHEUS}/-/ready"))
     until("Prometheus has rates and lags", 90, lambda: query("rate(flotilla_topic_produced_records_total[1m]) and on () flotilla_group_lag_records"))
 
@@ -176,7 +174,7 @@ def check_metrics():
 def read_dashboards():
     """The results of the queries of each panel."""
     cluster = query("up")[0]["metric"].get("cluster", "")
-    panels = dashboards.panels(Path("grafana/dashboards"))
+    panels = dashboards.panels()
     return {name: [query(one) for one in dashboards.expressions(panel, cluster)] for name, panel in panels.items()}
 
 
