@@ -71,7 +71,8 @@ function Confirmation({ change, preview, isBusy, onConfirm, onBack }: Confirmati
   useLayoutEffect(() => effect.current?.focus(), [preview]);
 
   const name = change.typedName && visible(change.typedName);
-  const isConfirmed = (!name || typed === name) && (!change.isDestructive || typedCluster === cluster);
+  const isDestructive = change.isDestructive || preview.plan.isDestructive;
+  const isConfirmed = (!name || typed === name) && (!isDestructive || typedCluster === cluster);
   return (
     <Form class="stack" onSubmit={onConfirm}>
       <div class="stack" ref={effect} tabIndex={-1}>
@@ -86,7 +87,7 @@ function Confirmation({ change, preview, isBusy, onConfirm, onBack }: Confirmati
         <summary>Show as curl</summary>
         <Command text={curl(preview.plan.call)} />
       </details>
-      {change.isDestructive && (
+      {isDestructive && (
         <label class="field">
           <span>
             Type the name of the cluster, <code>{cluster ?? 'which is still being read'}</code>
@@ -111,7 +112,7 @@ function Confirmation({ change, preview, isBusy, onConfirm, onBack }: Confirmati
           {change.fields ? 'Back' : 'Cancel'}
         </button>
         <button
-          class={`button ${change.isDestructive ? 'danger' : 'primary'}`}
+          class={`button ${isDestructive ? 'danger' : 'primary'}`}
           disabled={!isConfirmed}
           aria-disabled={isBusy}
         >

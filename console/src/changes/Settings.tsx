@@ -27,7 +27,7 @@ export interface Configurable {
   describe: Call<{ config: Config }>;
   /** A null value restores the default. */
   change: (config: Record<string, string | null>) => Call;
-  /** Warns of a consequence that the name of a setting does not show. */
+  /** Warns of a consequence that cannot be undone. The user must then type the name of the cluster. */
   warning?: (key: string) => string | undefined;
 }
 
@@ -122,6 +122,7 @@ export function settingChange(owner: Configurable, shown?: { key: string; value:
             {warning && <Notice tone="warning">{warning}</Notice>}
           </>
         ),
+        isDestructive: warning !== undefined,
         basis: present,
         call: owner.change({ [key]: value }),
         report: () => `Changed ${key} of ${owner.name}.`,

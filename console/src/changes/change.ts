@@ -23,6 +23,8 @@ export interface Change<Result = unknown> {
 export interface Plan<Result = unknown> {
   effect: ComponentChildren;
   call: Call<Result>;
+  /** For a change that is destructive only with some values of its form. */
+  isDestructive?: boolean;
   /**
    * The state of the cluster that the preview depends on. It is read again on confirmation. If someone else has changed
    * it, the user gets a new preview and nothing is sent.

@@ -123,6 +123,7 @@ describe('bad input', () => {
     }
 
     await confirm(dialogs[0]);
+    await dialogs[1].getByLabel('name of the cluster').fill('dev');
     await button(dialogs[1], 'Change').click();
     await shows(tabs[1], 'Someone else has changed this');
     assert.match(await dialogs[1].innerText(), /Now\s+3600000/);
