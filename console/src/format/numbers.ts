@@ -49,6 +49,10 @@ export const seconds = (amount: Amount) => duration(amount == null ? null : amou
 
 export const sum = (amounts: Amount[]) => amounts.reduce<number>((total, amount) => total + (amount ?? 0), 0);
 
+/** Like `sum`, but amounts that are all unknown do not add up to 0. */
+export const knownSum = (amounts: Amount[]) =>
+  amounts.length > 0 && amounts.every((amount) => amount == null) ? null : sum(amounts);
+
 /** Returns null if no amount is known. */
 export function largest(amounts: Amount[]): number | null {
   return amounts.reduce<number | null>(

@@ -2,7 +2,7 @@ import { useQueries, useQuery } from '@tanstack/preact-query';
 import type { Bodies } from '../api/call';
 import { groupQuery, groupsQuery } from '../api/groups';
 import { POLL_MS } from '../api/queries';
-import { count, counted, sum } from '../format/numbers';
+import { count, counted, knownSum } from '../format/numbers';
 import { links } from '../routing/links';
 import { type Column, numberColumn, secondary } from '../table/column';
 import { Table } from '../table/Table';
@@ -22,7 +22,7 @@ const COLUMNS: Column<Row>[] = [
   { title: 'Group', value: (row) => row.group, cell: (row) => <GroupLink id={row.group} />, layout: 'wrap' },
   secondary({ title: 'Member', value: (row) => row.member, layout: 'wrap' }),
   secondary(numberColumn('Partitions', (row) => row.partitions.length, count)),
-  numberColumn('Lag', (row) => sum(row.partitions.map((partition) => partition.lag)), count),
+  numberColumn('Lag', (row) => knownSum(row.partitions.map((partition) => partition.lag)), count),
 ];
 
 export function ClientsPage() {

@@ -6,7 +6,7 @@ import { topicQuery } from '../api/topics';
 import { changesMade } from '../changes/change';
 import { counted } from '../format/numbers';
 import { useStore } from '../store';
-import { Badge } from '../ui/Badge';
+import { Badge, StateBadge } from '../ui/Badge';
 import { Empty } from '../ui/Empty';
 import { Failure } from '../ui/Failure';
 import { Loaded } from '../ui/Loaded';
@@ -95,11 +95,8 @@ function LiveRecords({ topic, selection, extraColumns }: ResultProps) {
       {error && <Failure error={error} />}
       <div class="row spread">
         <div class="row" role="status">
-          {!error && (
-            <Badge tone={state === 'connected' ? 'good' : 'warning'}>
-              {state === 'connected' ? 'live' : state}
-            </Badge>
-          )}
+          {!error &&
+            (state === 'connected' ? <StateBadge state="live" /> : <Badge tone="warning">{state}</Badge>)}
           <button type="button" class="button" onClick={() => setPaused(!isPaused)}>
             {isPaused ? 'Continue' : 'Pause'}
           </button>

@@ -102,7 +102,7 @@ function NodeLost() {
       <strong>The node at {location.host} does not answer.</strong> This page shows old data, and continues
       when the node is back.
       {others.length > 0 &&
-        ` Every node has the console: ${others.map((node) => `node ${node.id} at ${node.address}`).join(', ')}.`}
+        ` Every node has the console on its HTTP port: ${others.map((node) => `node ${node.id} at ${node.address.replace(/:\d+$/, '')}`).join(', ')}.`}
     </Notice>
   );
 }

@@ -1,10 +1,20 @@
 import type { ComponentChildren } from 'preact';
-import { outage } from '../api/majority';
-import { useStore } from '../store';
+import { useIsCurrent } from '../api/current';
 import type { Tone } from './Notice';
 
 const STATES: Record<Exclude<Tone, 'neutral'>, string[]> = {
-  good: ['up', 'ok', 'healthy', 'delivering', 'delivered', 'streaming', 'consuming', 'equal', 'repaired'],
+  good: [
+    'up',
+    'ok',
+    'live',
+    'healthy',
+    'delivering',
+    'delivered',
+    'streaming',
+    'consuming',
+    'equal',
+    'repaired',
+  ],
   warning: [
     'paused',
     'behind',
@@ -36,8 +46,7 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
 /** The state of a node, partition, group, subscription, connector or service. */
 export function StateBadge({ state }: { state: string }) {
   const tone = (['good', 'warning', 'critical'] as const).find((tone) => STATES[tone].includes(state));
-  // Without a majority, a good state is only what was true before the outage.
-  const isDoubtful = useStore(outage) !== null && tone === 'good';
+  const isDoubtful = !useIsCurrent() && tone === 'good';
   return <Badge tone={!tone || isDoubtful ? 'neutral' : tone}>{state.replaceAll('-', ' ')}</Badge>;
 }
 

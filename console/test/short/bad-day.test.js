@@ -37,7 +37,9 @@ describe('a bad day', () => {
   test('a setting takes a unit, and a deletion needs the name of the cluster', async (t) => {
     const page = await suite.open(t, '/topics/orders/settings?q=retention_bytes');
     await shows(page, 'Size of a partition');
-    await confirm(await preview(page, 'Change', { Value: '2 MiB' }));
+    const change = await preview(page, 'Change', { Value: '2 MiB' });
+    assert.ok(await button(change, 'Change').isDisabled(), 'retention deletes records');
+    await confirm(change);
     assert.equal((await suite.cluster.get('/v1/topics/orders')).config.retention_bytes, '2097152');
     await rowsOf(page, 'Settings').filter({ hasText: 'changed' }).waitFor();
 
@@ -46,6 +48,22 @@ describe('a bad day', () => {
     await deletion.getByLabel('name of the cluster').fill('staging');
     assert.ok(await button(deletion, 'Delete').isDisabled());
     assert.equal(await page.title(), 'orders · Topics · dev · Flotilla');
+  });
+
+  test('a subscription that does not keep up is behind', async (t) => {
+    const page = await suite.open(t, '/trace');
+    const slow = { name: 'slow', topic: 'orders', config: {}, state: 'delivering', lag_seconds: 840 };
+    await page.route('**/v1/subscriptions*', (route) => route.fulfill({ json: { subscriptions: [slow] } }));
+    await goTo(page, '/subscriptions');
+    await page.locator('.badge.warning', { hasText: 'behind' }).waitFor();
+  });
+
+  test('nothing stays green when the node does not respond', async (t) => {
+    const page = await suite.open(t, '');
+    await page.locator('.badge.good').first().waitFor();
+    await page.route('**/*', (route) => route.abort());
+    await page.getByRole('alert').filter({ hasText: 'This page shows old data' }).waitFor();
+    assert.equal(await page.locator('.good').count(), 0);
   });
 
   test('an outage is on every page, also if its finding is muted', async (t) => {

@@ -28,7 +28,7 @@ export function Quotas() {
     { title: 'Principal', value: (quota) => quota.principal, layout: 'wrap' },
     ...LIMITS.map((limit) =>
       numberColumn(
-        limit.title,
+        limit.title.replace(' per second', '/s'),
         (quota: Quota) => quota.limits[limit.key],
         (value) => amount(limit, value),
       ),

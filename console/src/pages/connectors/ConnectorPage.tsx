@@ -8,9 +8,11 @@ import { StateBadge } from '../../ui/Badge';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
 import { Tabs } from '../../ui/Tabs';
+import { workState } from '../workState';
 import { connectorDeletion, connectorSettings, control, newCopy } from './changes';
 import { Diagnosis } from './Diagnosis';
 import { Progress } from './Progress';
+import CONNECTOR_SETTINGS from './settingNotes.json';
 import { Verification } from './Verification';
 
 export function ConnectorPage({ name, tab }: Route) {
@@ -29,7 +31,7 @@ export function ConnectorPage({ name, tab }: Route) {
     <Page
       title={name}
       parent={{ title: 'Connectors', href: links.connectors }}
-      status={data && <StateBadge state={data.state} />}
+      status={data && <StateBadge state={workState(data)} />}
       actions={actions}
     >
       <Loaded query={query}>
@@ -48,6 +50,7 @@ export function ConnectorPage({ name, tab }: Route) {
                   <Settings
                     owner={owner}
                     config={connector.config}
+                    notes={CONNECTOR_SETTINGS}
                     tools={<ChangeButton change={settingChange(owner)} />}
                   />
                 ),

@@ -8,11 +8,12 @@ import { Table } from '../../table/Table';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
+import { workState } from '../workState';
 import { connectorCreation } from './changes';
 
 const COLUMNS: Column<Connector>[] = [
   linkColumn('Connector', (connector) => connector.name, links.connector),
-  stateColumn((connector) => connector.state),
+  stateColumn<Connector>(workState),
   secondary({ title: 'Detail', value: (connector) => connector.detail, layout: 'wrap' }),
   numberColumn('Lag', (connector) => connector.lag_seconds, seconds),
   secondary(numberColumn('Unread log', (connector) => connector.lag_bytes, bytes)),

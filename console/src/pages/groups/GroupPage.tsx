@@ -4,7 +4,7 @@ import type { History } from '../../api/history';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { Charts, HistoryChart } from '../../charts/HistoryChart';
 import { highest } from '../../charts/lines';
-import { count, largest, seconds, sum, UNKNOWN } from '../../format/numbers';
+import { count, knownSum, largest, seconds, UNKNOWN } from '../../format/numbers';
 import { links } from '../../routing/links';
 import type { Route } from '../../routing/route';
 import { type Column, linkColumn, numberColumn, secondary } from '../../table/column';
@@ -36,7 +36,7 @@ const PARTITION_COLUMNS: Column<PartitionLag>[] = [
   secondary(numberColumn('High watermark', (lag) => lag.high_watermark, count)),
   numberColumn('Lag', (lag) => lag.lag, count),
   secondary(numberColumn('Oldest unread', (lag) => lag.lag_seconds, seconds)),
-  secondary({ title: 'Member', value: (lag) => lag.member }),
+  secondary({ title: 'Member', value: (lag) => lag.member, layout: 'wrap' }),
 ];
 
 export function GroupPage({ name }: Route) {
@@ -65,6 +65,7 @@ export function GroupPage({ name }: Route) {
 function GroupDetails({ group }: { group: Group }) {
   const { group: name, partitions, members } = group;
   const topics = [...new Set(partitions.map((lag) => lag.topic))];
+  const lacksAge = partitions.some((one) => one.lag && one.lag_seconds == null);
   // A single series is requested by its name. For several, the history has no better selection than the metric.
   const series = {
     name: topics.length === 1 ? `${name}/${topics[0]}` : undefined,
@@ -75,10 +76,10 @@ function GroupDetails({ group }: { group: Group }) {
     <>
       <FindingsAbout kind="group" name={name} />
       <Stats>
-        <Stat label="Lag" value={count(sum(partitions.map((lag) => lag.lag)))} note="records" />
+        <Stat label="Lag" value={count(knownSum(partitions.map((lag) => lag.lag)))} note="records" />
         <Stat
           label="Oldest unread record"
-          value={seconds(largest(partitions.map((lag) => lag.lag_seconds)))}
+          value={lacksAge ? UNKNOWN : seconds(largest(partitions.map((lag) => lag.lag_seconds)))}
         />
         <Stat label="Members" value={count(members.length)} />
         <Stat label="Generation" value={count(group.generation)} note="grows with each rebalance" />
@@ -136,6 +137,6 @@ function memberColumns(partitions: PartitionLag[]): Column<Member>[] {
     { title: 'Member', value: (member) => member.member, layout: 'wrap' },
     { title: 'Client', value: (member) => member.client_name, layout: 'wrap' },
     numberColumn('Partitions', (member) => assigned(member).length, count),
-    numberColumn('Lag', (member) => sum(assigned(member).map((lag) => lag.lag)), count),
+    numberColumn('Lag', (member) => knownSum(assigned(member).map((lag) => lag.lag)), count),
   ];
 }

@@ -2,7 +2,7 @@ import { useQuery } from '@tanstack/preact-query';
 import type { Bodies } from '../../api/call';
 import { type GroupLag, useVisibleCluster } from '../../api/cluster';
 import { groupName, groupsQuery } from '../../api/groups';
-import { count, duration, largest, sum } from '../../format/numbers';
+import { count, duration, knownSum, largest } from '../../format/numbers';
 import { oneLine } from '../../format/text';
 import { links } from '../../routing/links';
 import { type Column, numberColumn, secondary, stateColumn } from '../../table/column';
@@ -28,7 +28,7 @@ const COLUMNS: Column<Row>[] = [
     layout: 'wrap',
   }),
   secondary(numberColumn('Members', (row) => row.members, count)),
-  numberColumn('Lag', (row) => row.lags && sum(row.lags.map((lag) => lag.records)), count),
+  numberColumn('Lag', (row) => row.lags && knownSum(row.lags.map((lag) => lag.records)), count),
   secondary(
     numberColumn('Oldest unread', (row) => row.lags && largest(row.lags.map((lag) => lag.lag_ms)), duration),
   ),

@@ -1,7 +1,5 @@
 import { largest } from '../../format/numbers';
-
-/** The age of the oldest unread record from which `flotilla doctor` reports a group. */
-const BEHIND_MS = 300_000;
+import { BEHIND_MS } from '../workState';
 
 /** `lags` is undefined while it is not known. Only a group that is known to keep up is green. */
 export function groupState(

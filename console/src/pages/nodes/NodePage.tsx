@@ -22,7 +22,13 @@ export function NodePage({ name }: Route) {
     <Page
       title={`Node ${name}`}
       parent={{ title: 'Nodes', href: links.nodes }}
-      status={node && <StateBadge state={node.state} />}
+      status={
+        node && (
+          <>
+            <StateBadge state={node.state} /> <span class="muted">{node.address}</span>
+          </>
+        )
+      }
     >
       <Loaded query={query}>
         {() =>
@@ -43,6 +49,7 @@ export function NodePage({ name }: Route) {
 }
 
 function NodeDetails({ node }: { node: ClusterNode }) {
+  const [version, commit] = (node.version ?? UNKNOWN).split('+');
   return (
     <>
       <FindingsAbout kind="node" name={String(node.id)} />
@@ -52,7 +59,7 @@ function NodeDetails({ node }: { node: ClusterNode }) {
         </Notice>
       ))}
       <Stats>
-        <Stat label="Version" value={node.version ?? UNKNOWN} note={node.address} />
+        <Stat label="Version" value={version} note={commit && `commit ${commit}`} />
         {node.zone && <Stat label="Zone" value={node.zone} />}
         <Stat label="Uptime" value={duration(node.uptime_ms)} />
         <Stat

@@ -33,6 +33,7 @@ export function NodesPage() {
                 label="Under-replicated"
                 value={count(partitions.under_replicated)}
                 tone={partitions.under_replicated > 0 && 'warning'}
+                note={partitions.leaderless > 0 && 'of those with a leader'}
               />
               <Stat label="Moving" value={count(partitions.moving)} />
             </Stats>

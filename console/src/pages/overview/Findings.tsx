@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import { type Finding, useVisibleCluster } from '../../api/cluster';
+import { useIsCurrent } from '../../api/current';
 import { count, counted } from '../../format/numbers';
 import { oneLine, sentence } from '../../format/text';
 import { links } from '../../routing/links';
@@ -9,6 +10,8 @@ import { findingTitle } from './findingTitles';
 import { useMuting } from './muting';
 
 const SHOWN_AT_FIRST = 3;
+/** More kinds of findings would push the figures off the screen. Critical ones are always shown. */
+const KINDS_SHOWN = 4;
 const PARTITION_CODES = ['leaderless', 'under-replicated'];
 
 export const isProblem = (finding: Finding) => finding.severity !== 'note';
@@ -17,15 +20,29 @@ export const isProblem = (finding: Finding) => finding.severity !== 'note';
 export function Findings({ findings }: { findings: Finding[] }) {
   const { isMuted } = useMuting();
   const muted = findings.filter(isMuted);
+  const active = findings.filter((finding) => !isMuted(finding));
+  const laterCodes = [...new Set(active.map(({ code }) => code))].slice(KINDS_SHOWN);
+  const isFolded = ({ code, severity }: Finding) => severity !== 'critical' && laterCodes.includes(code);
+  const folded = active.filter(isFolded);
+  const isCurrent = useIsCurrent();
   return (
     <section class="stack" aria-label="Problems">
-      {!findings.some(isProblem) && (
+      {isCurrent && !findings.some(isProblem) && (
         <Notice tone="good">
           <strong>All is well.</strong> No node, partition, group, subscription, connector or service has a
           problem.
         </Notice>
       )}
-      <FindingList findings={findings.filter((finding) => !isMuted(finding))} hasLinks />
+      <FindingList findings={active.filter((finding) => !isFolded(finding))} hasLinks />
+      {folded.length > 0 && (
+        <details>
+          <summary>
+            {counted(folded.length, 'more finding')}:{' '}
+            {[...new Set(folded.map(({ code }) => findingTitle(code)))].join(', ')}
+          </summary>
+          <FindingList findings={folded} hasLinks />
+        </details>
+      )}
       {muted.length > 0 && (
         <details>
           <summary>{counted(muted.length, 'muted finding')}</summary>

@@ -119,7 +119,10 @@ function Figures({ cluster: { nodes, topics, partitions, lags } }: { cluster: Cl
       <Stat
         label="Oldest unread record"
         value={duration(largest(lags.map((lag) => lag.lag_ms)))}
-        note={lags.length > 0 && `${counted(sum(lags.map((lag) => lag.records)), 'record')} of lag`}
+        note={
+          lags.some((lag) => lag.records != null) &&
+          `${isComplete ? '' : 'at least '}${counted(sum(lags.map((lag) => lag.records)), 'record')} of lag`
+        }
       />
     </Stats>
   );

@@ -1,9 +1,11 @@
 import { useQuery } from '@tanstack/preact-query';
+import { useIsCurrent } from '../../api/current';
 import { type Edge, servicesQuery } from '../../api/services';
 import { compact, sum } from '../../format/numbers';
 import { oneLine } from '../../format/text';
 import { links } from '../../routing/links';
 import { arrangeInColumns, senderOf } from './layout';
+import { useServiceState } from './state';
 
 const BOX = { width: 150, height: 46 };
 const PITCH = { x: 270, y: 84 };
@@ -18,8 +20,9 @@ interface Point {
 }
 
 export function ServiceMap({ edges }: { edges: Edge[] }) {
+  const stateOf = useServiceState();
   const statuses = new Map(
-    useQuery(servicesQuery).data?.services.map((service) => [service.type, service.status]),
+    useQuery(servicesQuery).data?.services.map((service) => [service.type, stateOf(service)]),
   );
   const columns = arrangeInColumns(edges);
   const rows = Math.max(...columns.map((column) => column.length));
@@ -89,7 +92,8 @@ function Arrow({ from, to, edges }: { from: Point; to: Point; edges: Edge[] }) {
 }
 
 function Box({ name, corner, status }: { name: string; corner: Point; status?: string }) {
-  const tone = { ok: 'good', degraded: 'warning', down: 'critical' }[status ?? ''] ?? 'neutral';
+  const ok = useIsCurrent() ? 'good' : 'neutral';
+  const tone = { ok, behind: 'warning', degraded: 'warning', down: 'critical' }[status ?? ''] ?? 'neutral';
   const box = (
     <g class={`map-box ${tone}`} transform={`translate(${corner.x} ${corner.y})`}>
       <rect {...BOX} rx={8} />

@@ -17,6 +17,7 @@ import { Tabs } from '../../ui/Tabs';
 import { FindingsAbout } from '../overview/Findings';
 import { REASON_COLUMN } from '../subscriptions/DeadLetters';
 import { ServiceTraffic } from './ServiceTraffic';
+import { useServiceState } from './state';
 
 const INSTANCE_COLUMNS: Column<Service['instances'][number]>[] = [
   { title: 'Instance', value: (instance) => instance.id, layout: 'wrap' },
@@ -28,12 +29,13 @@ const INSTANCE_COLUMNS: Column<Service['instances'][number]>[] = [
 ];
 
 export function ServicePage({ name, tab }: Route) {
+  const stateOf = useServiceState();
   const query = useQuery(serviceQuery(name));
   return (
     <Page
       title={name}
       parent={{ title: 'Services', href: links.services }}
-      status={query.data && <StateBadge state={query.data.status} />}
+      status={query.data && <StateBadge state={stateOf(query.data)} />}
     >
       <Loaded query={query}>
         {(service) => (

@@ -8,6 +8,7 @@ import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
 import { ServiceTraffic } from './ServiceTraffic';
+import { useServiceState } from './state';
 
 const healthyCount = (service: Service) => service.instances.filter((instance) => instance.healthy).length;
 
@@ -28,6 +29,7 @@ const COLUMNS: Column<Service>[] = [
 ];
 
 export function ServicesPage() {
+  const stateOf = useServiceState();
   const example = `curl -X PUT ${API_URL}/broker/services/auth/instances/auth-1 -d '{"version":"1.0.0"}'`;
   return (
     <Page title="Services">
@@ -36,7 +38,7 @@ export function ServicesPage() {
           <>
             <Table
               label="Services"
-              rows={services}
+              rows={services.map((service) => ({ ...service, status: stateOf(service) }))}
               columns={COLUMNS}
               rowKey={(service) => service.type}
               defaultSort="service"

@@ -8,6 +8,7 @@ import { StateBadge } from '../../ui/Badge';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
 import { Tabs } from '../../ui/Tabs';
+import { workState } from '../workState';
 import { endpointTest, pause, resumption, subscriptionDeletion, subscriptionSettings } from './changes';
 import { DeadLetters } from './DeadLetters';
 import { Delivery } from './Delivery';
@@ -29,7 +30,7 @@ export function SubscriptionPage({ name, tab }: Route) {
     <Page
       title={name}
       parent={{ title: 'Subscriptions', href: links.subscriptions }}
-      status={data && <StateBadge state={data.state} />}
+      status={data && <StateBadge state={workState(data)} />}
       actions={actions}
     >
       <Loaded query={query}>

@@ -9,11 +9,12 @@ import { Table } from '../../table/Table';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
+import { workState } from '../workState';
 import { subscriptionCreation } from './changes';
 
 export const SUBSCRIPTION_COLUMNS: Column<Subscription>[] = [
   linkColumn('Subscription', (subscription) => subscription.name, links.subscription),
-  stateColumn((subscription) => subscription.state),
+  stateColumn<Subscription>(workState),
   secondary(linkColumn('Topic', (subscription) => subscription.topic, links.topic)),
   secondary({ title: 'Endpoint', value: (subscription) => subscription.config.endpoint, layout: 'wrap' }),
   numberColumn('Lag', (subscription) => subscription.lag_messages, count),

@@ -1,5 +1,6 @@
 import { useQuery } from '@tanstack/preact-query';
 import { type Cluster, partitionsQuery } from '../../api/cluster';
+import { useIsCurrent } from '../../api/current';
 import { historyQuery } from '../../api/history';
 import { topicQuery } from '../../api/topics';
 import { bytes, duration, UNKNOWN } from '../../format/numbers';
@@ -26,6 +27,7 @@ export function useHealth(cluster: Cluster | undefined): (topic: string) => stri
 /** Records per second in the newest step of the history. */
 export function useRate(): (topic: string) => number | null {
   const { data } = useQuery(historyQuery({ metric: 'topic_records_per_second' }, RATE_PERIOD_MS));
+  if (!useIsCurrent()) return () => null;
   const rates = new Map(data?.series.map(({ name, values }) => [name, values.at(-1) ?? null]));
   // The history leaves out a series that was always zero.
   const absent = data?.times_ms.length && !data.truncated ? 0 : null;
