@@ -2,6 +2,7 @@
 import contextlib
 import datetime
 import random
+import re
 import subprocess
 import sys
 import time
@@ -68,9 +69,11 @@ class Rounds:
         with self.load(number, file):
             self.wait_for_disaster(number, chance)
             killed_at = self.cluster.lose_disks()
-        self.check_archive(killed_at)
+        point = self.check_last_point()
+        if self.options.faults:
+            self.check_oldest_point(killed_at)
         self.cluster.start()
-        self.restore()
+        self.restore(point)
         history, after = read_history(file), read_contents(self.cluster.kafka_addresses)
         found = [*checker.violations(self.contents, history, after), *self.check_stored_offsets(history, after, chance)]
         losses = checker.loss_times(history, after)
@@ -114,25 +117,37 @@ class Rounds:
             local_start = self.cluster.offset_sum(PLAIN, "local_start_offset") or 0
             self.counts["records offloaded under load"] += max(0, local_start - sum(self.contents.ends.values()))
 
-    def check_archive(self, killed_at: float) -> None:
-        """Verifies the last point, and the oldest one that a sweep must keep."""
-        self.cluster.restore(self.store, "--check")
-        if self.options.faults:
-            oldest = datetime.datetime.fromtimestamp(killed_at - RETENTION_SECONDS, datetime.UTC)
-            self.cluster.restore(self.store, "--check", "--at", oldest.isoformat(timespec="milliseconds"))
+    def check_last_point(self) -> list[str]:
+        """Returns the options that select it. The command must not pass over a damaged point unless it is told to."""
+        try:
+            self.cluster.restore(self.store, "--check")
+        except RunError as error:
+            advice = re.search(r"object (points/\d+) is damaged.* with (--at=[-\w]+)", str(error))
+            # Only the proxy may have damaged it.
+            if not (advice and self.options.faults and f"{advice[1]} 200 flipped upload" in (self.options.out / "proxy.log").read_text()):
+                raise
+            self.counts["damaged last points"] += 1
+            self.cluster.restore(self.store, "--check", advice[2])
+            return [advice[2]]
+        return []
 
-    def restore(self) -> None:
+    def check_oldest_point(self, killed_at: float) -> None:
+        """A sweep must keep it."""
+        oldest = datetime.datetime.fromtimestamp(killed_at - RETENTION_SECONDS, datetime.UTC)
+        self.cluster.restore(self.store, "--check", "--at", oldest.isoformat(timespec="milliseconds"))
+
+    def restore(self, point: list[str]) -> None:
         """Faults can use up the retries of a request. An operator then runs the command again."""
         for _ in range(FAULT_RESTORE_ATTEMPTS - 1 if self.options.faults else 0):
             try:
-                self.cluster.restore(self.cluster.store)
+                self.cluster.restore(self.cluster.store, *point)
                 return
             except RunError as error:
                 if "the store is unavailable" not in str(error):
                     raise
                 print(f"repeating the restore: {error}", flush=True)
                 self.counts["repeated restores"] += 1
-        self.cluster.restore(self.cluster.store)
+        self.cluster.restore(self.cluster.store, *point)
 
     def check_stored_offsets(self, history: History, after: Contents, chance: random.Random) -> Iterator[str]:
         """A new consumer begins at an offset that was noted before the loss, outside of the cluster."""
