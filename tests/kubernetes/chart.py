@@ -57,7 +57,7 @@ def check_manifests() -> None:
     run("helm", "lint", "--strict", CHART)
     values = (
         "zones.enabled=true,monitoring.podMonitor=true,monitoring.rules=true,monitoring.dashboards=true,"
-        "archive.url=s3://backups/shop,archive.secretName=bucket,"
+        "archive.url=s3://backups/shop,archive.secretName=bucket,kafka.connect=true,monitoring.keySecretName=scraper,"
         "kafka.external.enabled=true,kafka.external.type=NodePort,kafka.external.host=kafka.example.com"
     )
     rendered = run("helm", "template", "flotilla", CHART, "--set", values)
@@ -68,6 +68,8 @@ def check_manifests() -> None:
         "--set=archive.url=s3://backups/shop",
         'secretRef: {name: "bucket"}',
         "kind: PodMonitor",
+        'credentials: {name: "scraper", key: key}',
+        "{name: connect, port: 8083}",
         "alert: FlotillaNodeDown",
         "flotilla-cluster.json",
     ):
@@ -83,6 +85,8 @@ def check_manifests() -> None:
         ("kafka.external.enabled=true", "kafka.external.host is empty"),
         (r"settings.node\.id=7", "the chart sets node.id"),
         (r"settings.auth\.enabled=true", "needs auth.secretName"),
+        (r"auth.secretName=root,settings.auth\.enabled=false", "the chart sets auth.enabled"),
+        (values + ",kafka.external.sourceRanges={10.0.0.0/8}", "needs the type LoadBalancer"),
     ):
         assert reason in error_of("helm", "template", CHART, "--set", value), value
 

@@ -59,6 +59,8 @@ archive:
 kafka:
   # Port 9092, for clients in Kubernetes.
   enabled: true
+  # Port 8083, with Kafka Connect's REST interface.
+  connect: false
   # One Service for each node, for clients outside.
   external:
     enabled: false
@@ -71,6 +73,7 @@ kafka:
     # With NodePort, the port of node 1. The other nodes have the following ports.
     firstNodePort: 30901
     annotations: {}
+    # Only with LoadBalancer.
     sourceRanges: []
 
 # Lets only the nodes reach the peer port, which trusts every connection unless TLS is on.
@@ -82,6 +85,8 @@ monitoring:
   rules: false
   # Labels by which your Prometheus selects them.
   labels: {}
+  # Secret with the entry `key` from `flotilla key generate`. With it, /metrics requires this key.
+  keySecretName: ""
   # A ConfigMap for each dashboard, for the sidecar of Grafana.
   dashboards: false
   dashboardLabels:

@@ -23,7 +23,7 @@ app.kubernetes.io/component: node
 
 {{/* The Secrets in use except for those of TLS, by the name of their directory in /etc/flotilla. */}}
 {{- define "flotilla.secrets" -}}
-{{- $all := dict "auth" .Values.auth.secretName "secrets-key" .Values.secrets.keySecretName "secrets" .Values.secrets.filesSecretName }}
+{{- $all := dict "auth" .Values.auth.secretName "secrets-key" .Values.secrets.keySecretName "secrets" .Values.secrets.filesSecretName "metrics" .Values.monitoring.keySecretName }}
 {{- range $directory, $secret := $all }}
 {{- if $secret }}
 {{ $directory }}: {{ $secret | quote }}
@@ -128,13 +128,22 @@ text: 7403
 {{- if .Values.kafka.enabled }}
 kafka: 9092
 {{- end }}
+{{- if .Values.kafka.connect }}
+connect: 8083
+{{- end }}
 {{- end }}
 
-{{/* The settings that follow from the values, overridden by `settings`. */}}
+{{/* The settings that follow from the values, and those in `settings`. */}}
 {{- define "flotilla.settings" -}}
 {{- $all := dict "log.format" "json" }}
 {{- if .Values.kafka.enabled }}
 {{- $_ := set $all "listen.kafka" "9092" }}
+{{- end }}
+{{- if .Values.kafka.connect }}
+{{- $_ := set $all "listen.connect" "8083" }}
+{{- end }}
+{{- if .Values.monitoring.keySecretName }}
+{{- $_ := set $all "http.metrics_key_file" "/etc/flotilla/metrics/key" }}
 {{- end }}
 {{- if .Values.kafka.external.enabled }}
 {{- $_ := set $all "listen.kafka_external" "29092" }}

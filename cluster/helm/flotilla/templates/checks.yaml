@@ -13,6 +13,9 @@
 {{- if and .enabled (eq .type "LoadBalancer") (not (contains "{id}" .host)) }}
 {{- fail "kafka.external.host needs {id}, because each node has its own load balancer" }}
 {{- end }}
+{{- if and .enabled .sourceRanges (ne .type "LoadBalancer") }}
+{{- fail "kafka.external.sourceRanges needs the type LoadBalancer: restrict node ports with a firewall" }}
+{{- end }}
 {{- end }}
 {{- $settings := include "flotilla.settings" . | fromJson }}
 {{- if eq (get $settings "tls.client_certificates") "required" }}
@@ -24,8 +27,16 @@
 {{- if and (.Values.archive).secretName (not (get $settings "archive.url")) }}
 {{- fail "archive.secretName needs archive.url" }}
 {{- end }}
+{{- if and .Values.monitoring.podMonitor (hasKey .Values.settings "http.metrics_key_file") }}
+{{- fail "the PodMonitor needs the key for metrics: set monitoring.keySecretName instead of http.metrics_key_file" }}
+{{- end }}
+{{- if hasKey .Values.settings "listen.connect" }}
+{{- fail "set kafka.connect instead of listen.connect, so that clients can reach the port" }}
+{{- end }}
+{{- $derived := include "flotilla.settings" (dict "Values" (omit .Values "settings")) | fromJson }}
 {{- range $key, $_ := .Values.settings }}
-{{- if regexMatch "^(cluster\\.|advertise\\.|node\\.(id|data_dir)$|listen\\.(host|client|peer|http|text|kafka|kafka_external)$)" $key }}
+{{- $contradicts := and (hasKey $derived $key) (ne $key "log.format") (ne (get $derived $key) (get $settings $key)) }}
+{{- if or $contradicts (regexMatch "^(cluster\\.|advertise\\.|listen\\.|node\\.(id|data_dir)$)" $key) }}
 {{- fail (printf "the chart sets %s itself: remove it from settings" $key) }}
 {{- end }}
 {{- end }}

@@ -14,6 +14,10 @@ spec:
     - port: http
       interval: 10s
       scheme: {{ include "flotilla.scheme" . }}
+      {{- with .Values.monitoring.keySecretName }}
+      authorization:
+        credentials: {name: {{ . | quote }}, key: key}
+      {{- end }}
       {{- with .Values.tls.secretPrefix }}
       tlsConfig:
         serverName: {{ $name }}-1.{{ include "flotilla.domain" $ }}
