@@ -25,7 +25,7 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
             format!("without a leader, and not writable: {partitions}"),
         );
         finding.remedy(
-            "start the nodes with their replicas, which this shows",
+            "find the nodes that have their replicas, and start them",
             "flotilla cluster status",
         );
         finding.remedy(recoveries::ADVICE, recoveries::COMMAND);
@@ -34,7 +34,7 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
         let finding = findings.add(
             Severity::Warning,
             "under-replicated",
-            format!("with a replica that is down or lags behind: {partitions}"),
+            format!("a replica is down or lags behind in {partitions}"),
         );
         finding.remedy(
             "start the nodes that are down, and watch their replicas catch up",
@@ -64,7 +64,7 @@ fn examine_group(findings: &mut Findings, lag: &GroupLag) {
         return;
     };
     let behind = format!(
-        "{records} records behind in topic {topic}, the oldest since {}",
+        "{records} records behind in topic {topic}; the oldest has waited for {}",
         roughly(*time)
     );
     if *members == 0 && *time >= STOPPED_AFTER {

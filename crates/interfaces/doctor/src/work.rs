@@ -151,7 +151,7 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
 
 fn waiting_messages(state: &SubscriptionState) -> String {
     format!(
-        "{} messages wait, the oldest since {}",
+        "{} messages wait, the oldest for {}",
         state.lag_messages,
         roughly(state.lag)
     )
@@ -310,7 +310,7 @@ fn examine_service(findings: &mut Findings, survey: &ClusterSurvey, service: &Se
                 Severity::Warning,
                 "service-lagging",
                 format!(
-                    "a message has waited for service {name} since {}",
+                    "a message has waited for service {name} for {}",
                     roughly(time)
                 ),
             )
