@@ -136,8 +136,6 @@ pub async fn adopt(
         forks: last.forks,
         ..from
     };
-    point.forks.push(point.number);
-    point.restorable.get_or_insert_default().number = point.number;
     for partition in point
         .topics
         .values_mut()
@@ -147,7 +145,17 @@ pub async fn adopt(
         cut.open_transactions.clear();
         cut.compaction = 0;
     }
-    Ok(create(store, point).await?.recovery)
+    // A point is never overwritten, so one that the store has damaged uses up its number.
+    let last_number = last.number + DAMAGED_POINTS_MAX as u64;
+    loop {
+        let mut fork = point.clone();
+        fork.forks.push(point.number);
+        fork.restorable.get_or_insert_default().number = point.number;
+        match create(store, fork).await {
+            Err(ArchiveError::Damaged { .. }) if point.number < last_number => point.number += 1,
+            created => return Ok(created?.recovery),
+        }
+    }
 }
 
 /// Fails if another writer has created a point with this number.

@@ -30,6 +30,23 @@ async fn saved_cluster() -> (Cluster, Writer) {
     (cluster, writer)
 }
 
+#[tokio::test(start_paused = true)]
+async fn takeover_passes_a_point_that_was_damaged_in_its_upload() {
+    let (old, _) = saved_cluster().await;
+    let store = &old.store;
+    let head = points::head(store, 0).await.unwrap();
+    let from = head.point.clone().unwrap();
+    store
+        .create(&points::key(2), "damaged".into())
+        .await
+        .unwrap();
+
+    assert_eq!(points::adopt(store, head, from, 2, 0).await, Ok(1));
+    let fork = points::head(store, 0).await.unwrap().point.unwrap();
+    assert_eq!((fork.origin, &fork.forks[..]), (2, &[3][..]));
+    assert_eq!(restored(store, &fork).await, Ok(old.committed()));
+}
+
 #[tokio::test]
 async fn two_clusters_never_write_to_one_archive() {
     let (old, mut writer) = saved_cluster().await;

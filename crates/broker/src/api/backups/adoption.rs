@@ -29,6 +29,7 @@ pub(super) async fn adopt(
             ErrorCode::ConfigInvalid,
             format!("node {} cannot use its archive {store}: {error}", node.id),
         )
+        .with_reason(ErrorReason::ArchiveUnavailable)
     };
     let from = match points::read(store, request.point_number).await {
         Ok(point) if point.id == request.point_id => point,
