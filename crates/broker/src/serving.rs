@@ -78,6 +78,7 @@ pub(crate) fn public_routes(
         Some(_) => auth::limit_open_calls(services),
         None => services,
     };
+    let services = auth::check_expected_cluster(services, &api.node);
     status_layer::through(services, Callers::Clients).prepare()
 }
 

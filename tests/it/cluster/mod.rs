@@ -11,3 +11,4 @@ mod recover;
 mod replicas;
 mod same_name;
 mod wiped_node;
+mod wrong_address;

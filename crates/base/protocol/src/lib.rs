@@ -4,7 +4,7 @@
 //! code that sends or receives them. All other code uses `flotilla_types`. All errors are sent as an
 //! [`ApiError`].
 //!
-//! This crate opens no connections and runs no servers. It is the only crate that depends on prost.
+//! This crate opens no connections and runs no servers.
 
 mod api_error;
 mod bulk;
@@ -13,7 +13,7 @@ mod codec;
 mod connector_question;
 mod connector_topics;
 pub mod group_names;
-mod grpc_timeout;
+mod headers;
 mod hello;
 mod history;
 mod internal_use;
@@ -31,7 +31,6 @@ mod stored_messages;
 mod streaming;
 mod subscription_topics;
 pub mod topics;
-mod trace_parent;
 
 pub use api_error::rich_status::{QUOTA_EXCEEDED, expects_bare_detail};
 pub use api_error::{
@@ -42,7 +41,9 @@ pub use connector_question::{
     ConnectorQuestion, OffsetQuestion, OffsetReply, VerificationQuestion,
 };
 pub use connector_topics::connector_progress_topic;
-pub use grpc_timeout::{read_timeout, write_timeout};
+pub use headers::cluster_origin::ClusterOrigin;
+pub use headers::grpc_timeout::{read_timeout, write_timeout};
+pub use headers::trace_parent::TraceParent;
 pub use history::{HISTORY_PERIOD, history_topic};
 pub use internal_use::InternalUse;
 pub use methods::public_method;
@@ -60,7 +61,6 @@ pub use streaming::{
     fetch_request, fetch_response, read_fetch_request,
 };
 pub use subscription_topics::{attempts_topic, dead_letter_topic, progress_topic};
-pub use trace_parent::TraceParent;
 
 /// The public API.
 #[allow(

@@ -13,7 +13,7 @@ use flotilla_protocol::limits::{
     GRPC_CONNECTION_WINDOW_BYTES, GRPC_FRAME_BYTES, GRPC_KEEPALIVE_INTERVAL_MS,
     GRPC_KEEPALIVE_TIMEOUT_MS, GRPC_STREAM_WINDOW_BYTES,
 };
-use flotilla_protocol::{ApiError, ReadMode};
+use flotilla_protocol::{ApiError, ClusterOrigin, ErrorReason, ReadMode};
 use flotilla_types::ErrorCode;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
@@ -38,6 +38,7 @@ pub type ChannelFactory = Arc<dyn Fn(&str) -> Result<NodeChannel, ClientError> +
 /// The connections of a client with the credentials of one caller.
 pub(crate) struct Channels {
     connections: Arc<Connections>,
+    cluster: Arc<ExpectedCluster>,
     caller: Caller,
     read_mode: ReadMode,
 }
@@ -47,25 +48,36 @@ struct Connections {
     open: Mutex<HashMap<Box<str>, NodeChannel>>,
 }
 
+/// The bootstrap addresses define the cluster, even if it is restored or created again. Other addresses must lead to the same one.
+struct ExpectedCluster {
+    bootstrap: Vec<String>,
+    origin: Mutex<Option<ClusterOrigin>>,
+}
+
 impl Channels {
-    pub(crate) fn new(factory: ChannelFactory, caller: Caller) -> Self {
-        let connections = Connections {
-            factory,
-            open: Mutex::new(HashMap::new()),
-        };
+    pub(crate) fn new(factory: ChannelFactory, config: &ClientConfig) -> Self {
         Self {
-            connections: Arc::new(connections),
-            caller,
+            connections: Connections::new(factory),
+            cluster: Arc::new(ExpectedCluster {
+                bootstrap: config.bootstrap.clone(),
+                origin: Mutex::default(),
+            }),
+            caller: Caller::of(config),
             read_mode: ReadMode::Copy,
         }
+    }
+
+    /// Call it before the addresses that this cluster advertises are used.
+    pub(crate) fn expect_cluster(&self, origin: ClusterOrigin) {
+        *self.cluster.origin.lock() = Some(origin);
     }
 
     /// Returns separate connections to the same nodes. Responses that the application does not read fill the
     /// flow control window of their connection, which blocks all other responses on it.
     pub(crate) fn with_own_connections(&self) -> Self {
         Self {
-            read_mode: self.read_mode,
-            ..Self::new(Arc::clone(&self.connections.factory), self.caller.clone())
+            connections: Connections::new(Arc::clone(&self.connections.factory)),
+            ..self.on_behalf_of(self.caller.clone())
         }
     }
 
@@ -86,6 +98,7 @@ impl Channels {
     pub(crate) fn on_behalf_of(&self, caller: Caller) -> Self {
         Self {
             connections: Arc::clone(&self.connections),
+            cluster: Arc::clone(&self.cluster),
             caller,
             read_mode: self.read_mode,
         }
@@ -102,12 +115,19 @@ impl Channels {
     /// Returns the channel to this address. It connects and reconnects automatically.
     pub(crate) fn get(&self, address: &str) -> Result<NodeChannel, ClientError> {
         let channel = self.connections.get(address)?;
-        let channel = channel.with_read_mode(self.read_mode);
+        let is_given = self.cluster.bootstrap.iter().any(|given| given == address);
+        let expected = self.cluster.origin.lock().filter(|_| !is_given);
+        let channel = channel.expecting(expected).with_read_mode(self.read_mode);
         Ok(channel.on_behalf_of(self.caller.clone()))
     }
 }
 
 impl Connections {
+    fn new(factory: ChannelFactory) -> Arc<Self> {
+        let open = Mutex::default();
+        Arc::new(Self { factory, open })
+    }
+
     fn get(&self, address: &str) -> Result<NodeChannel, ClientError> {
         let mut open = self.open.lock();
         if let Some(channel) = open.get(address) {
@@ -220,9 +240,10 @@ pub(crate) fn is_closed_early(error: &ApiError) -> bool {
     error.message.ends_with(": connection closed")
 }
 
-/// Whether a call ended because there was no connection to the node.
+/// Whether a call ended because there was no connection to the node, or because its address leads to another cluster.
 pub(crate) fn is_unconnected(status: &Status) -> bool {
     causes(status).any(|error| error.is::<tonic::ConnectError>())
+        || ApiError::from_status(status).reason() == Some(ErrorReason::WrongAdvertisedAddress)
 }
 
 fn causes(status: &Status) -> impl Iterator<Item = &(dyn Error + 'static)> {

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use flotilla_protocol::{PacedByInterface, ReadMode};
+use flotilla_protocol::{ClusterOrigin, PacedByInterface, ReadMode};
 use flotilla_types::Principal;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
@@ -30,6 +30,7 @@ pub struct NodeChannel {
     transport: Transport,
     caller: Caller,
     read_mode: ReadMode,
+    expected_cluster: Option<ClusterOrigin>,
     is_paced_by_interface: bool,
 }
 
@@ -58,6 +59,7 @@ impl NodeChannel {
             transport: Transport::Local(node),
             caller: Caller::default(),
             read_mode: ReadMode::Copy,
+            expected_cluster: None,
             is_paced_by_interface: false,
         }
     }
@@ -72,6 +74,13 @@ impl NodeChannel {
 
     pub(crate) fn with_read_mode(self, read_mode: ReadMode) -> Self {
         Self { read_mode, ..self }
+    }
+
+    pub(crate) fn expecting(self, expected_cluster: Option<ClusterOrigin>) -> Self {
+        Self {
+            expected_cluster,
+            ..self
+        }
     }
 
     /// A node in the same process does not count these calls against quotas.
@@ -89,6 +98,7 @@ impl From<Channel> for NodeChannel {
             transport: Transport::Connection(channel),
             caller: Caller::default(),
             read_mode: ReadMode::Copy,
+            expected_cluster: None,
             is_paced_by_interface: false,
         }
     }
@@ -130,6 +140,9 @@ impl Service<Request> for NodeChannel {
 
     fn call(&mut self, mut request: Request) -> Self::Future {
         self.caller.identify(&mut request);
+        if let Some(cluster) = self.expected_cluster {
+            cluster.write(request.headers_mut());
+        }
         if self.is_paced_by_interface {
             request.extensions_mut().insert(PacedByInterface);
         }

@@ -27,6 +27,8 @@ pub enum ErrorReason {
     /// With `CorruptData` or `ConfigInvalid`: the request needs the archive, which is not set, is out of reach, is in use by
     /// another cluster, or has lost an object.
     ArchiveUnavailable,
+    /// With `ClusterMismatch`: an address that a cluster advertises leads to a node of another one.
+    WrongAdvertisedAddress,
 }
 
 impl ErrorReason {
@@ -42,6 +44,7 @@ impl ErrorReason {
         Self::TransactionDenied,
         Self::AdministratorOnly,
         Self::ArchiveUnavailable,
+        Self::WrongAdvertisedAddress,
     ];
 
     /// The reason as text, as sent and printed.
@@ -58,6 +61,7 @@ impl ErrorReason {
             Self::TransactionDenied => "TRANSACTION_DENIED",
             Self::AdministratorOnly => "ADMINISTRATOR_ONLY",
             Self::ArchiveUnavailable => "ARCHIVE_UNAVAILABLE",
+            Self::WrongAdvertisedAddress => "WRONG_ADVERTISED_ADDRESS",
         }
     }
 

@@ -48,7 +48,7 @@ pub(crate) enum Repeat {
 impl Core {
     pub(crate) fn over(factory: ChannelFactory, config: ClientConfig) -> Result<Self, ClientError> {
         config.validate()?;
-        let channels = Arc::new(Channels::new(factory, Caller::of(&config)));
+        let channels = Arc::new(Channels::new(factory, &config));
         for address in &config.bootstrap {
             channels.get(address)?;
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::{ApiError, LeaderHint, v1};
+use flotilla_protocol::{ApiError, ClusterOrigin, LeaderHint, v1};
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::{Instant, timeout_at};
@@ -223,7 +223,7 @@ impl Metadata {
         if asked.is_err() {
             self.note_unreachable(address);
         }
-        asked.is_ok_and(|response| !response.nodes.is_empty())
+        asked.is_ok_and(|response| !response.get_ref().nodes.is_empty())
     }
 
     /// Marks the node at this address as unreachable. Until it can be reached again, requests for it are sent
@@ -462,12 +462,16 @@ impl Metadata {
 
     fn take_in(
         &self,
-        response: v1::GetMetadataResponse,
+        response: tonic::Response<v1::GetMetadataResponse>,
         topics: &BTreeSet<TopicName>,
         source: &str,
     ) -> Result<(), ApiError> {
         let mut known = self.known.write();
-        let view = known.view.merge(response, topics)?;
+        let origin = ClusterOrigin::read(response.metadata().as_ref());
+        let view = known.view.merge(response.into_inner(), topics)?;
+        if let Some(origin) = origin {
+            self.channels.expect_cluster(origin);
+        }
         known.view = Arc::new(view);
         known.version = Version(known.version.0 + 1);
         known.asked_at = Some(Instant::now());

@@ -8,6 +8,7 @@ use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, TopicName};
 use tokio::time;
+use tonic::Response;
 
 use crate::channels::{Channels, read_status};
 
@@ -16,7 +17,7 @@ pub(super) async fn ask(
     address: &str,
     topics: &BTreeSet<TopicName>,
     timeout: Duration,
-) -> Result<v1::GetMetadataResponse, ApiError> {
+) -> Result<Response<v1::GetMetadataResponse>, ApiError> {
     let channel = channels
         .get(address)
         .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
@@ -31,7 +32,7 @@ pub(super) async fn ask(
         },
     };
     match time::timeout(timeout, client.get_metadata(request)).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
+        Ok(Ok(response)) => Ok(response),
         Ok(Err(status)) => Err(read_status(address, &status)),
         Err(_) => Err(ApiError::new(
             ErrorCode::Timeout,
