@@ -24,8 +24,9 @@ FROM debian:bookworm-slim
 LABEL org.opencontainers.image.title=Flotilla org.opencontainers.image.licenses=Apache-2.0
 
 # A volume at /etc/flotilla gets the owner of the directory. The nodes of the compose file share a key there.
+# Platforms that assign another user put it into group 0.
 RUN useradd --system --uid 7400 --home-dir /var/lib/flotilla --create-home --shell /usr/sbin/nologin flotilla && \
-    install --directory --owner flotilla /etc/flotilla
+    install --directory --owner flotilla --group 0 --mode 775 /etc/flotilla /var/lib/flotilla
 COPY --from=build /out/ /
 
 # A number, so that Kubernetes can verify `runAsNonRoot`.

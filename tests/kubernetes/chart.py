@@ -89,6 +89,9 @@ def check_manifests() -> None:
         (values + ",kafka.external.sourceRanges={10.0.0.0/8}", "needs the type LoadBalancer"),
     ):
         assert reason in error_of("helm", "template", CHART, "--set", value), value
+    for name in "1a", "a.b", "a" * 32:
+        assert "choose another release name" in error_of("helm", "template", name, CHART), name
+    assert "serverName: flotilla.internal" in run("helm", "template", CHART, "--set", "tls.secretPrefix=tls,monitoring.podMonitor=true")
 
 
 def maintain_hosts() -> None:

@@ -92,6 +92,8 @@ monitoring:
   dashboardLabels:
     grafana_dashboard: "1"
 
+# User and group of the nodes. Set it to null if the platform assigns them, as OpenShift does.
+userId: 7400
 clusterDomain: cluster.local
 nodeSelector: {}
 tolerations: []

@@ -1,4 +1,8 @@
 {{- /* Refuses values that the schema cannot judge. */}}
+{{- /* The name must leave room for suffixes. A shortened one could be that of another release, and would get its volumes. */}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" (include "flotilla.name" .)) }}
+{{- fail (printf "%s must begin with a letter, and have no dots and at most 40 characters: choose another release name" (include "flotilla.name" .)) }}
+{{- end }}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "flotilla.name" .) }}
 {{- if and $running (lt (int .Values.replicas) (int $running.spec.replicas)) (not .Values.allowScaleDown) }}
 {{- fail (printf "replicas is %v, but %v nodes run: drain the others with `flotilla cluster drain`, then set allowScaleDown=true" .Values.replicas $running.spec.replicas) }}

@@ -20,7 +20,8 @@ spec:
       {{- end }}
       {{- with .Values.tls.secretPrefix }}
       tlsConfig:
-        serverName: {{ $name }}-1.{{ include "flotilla.domain" $ }}
+        # The only name that the certificates of all nodes have.
+        serverName: {{ get $.Values.settings "tls.node_domain" | default "flotilla.internal" }}
         ca:
           secret: {name: {{ . }}-1, key: ca.crt}
       {{- end }}

@@ -102,7 +102,7 @@ spec:
             failureThreshold: 6
           lifecycle:
             preStop:
-              exec: {command: [sh, /etc/flotilla/scripts/node.sh, before-stop, {{ .Values.stopWaitSeconds | quote }}]}
+              exec: {command: [sh, /etc/flotilla/scripts/node.sh, before-stop, {{ .Values.stopWaitSeconds | int | quote }}]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/flotilla}
             {{- include "flotilla.mounts" . | nindent 12 }}
