@@ -273,7 +273,7 @@ fn examine_certificate(findings: &mut Findings, survey: &ClusterSurvey, report: 
 }
 
 fn compare(findings: &mut Findings, reports: &[NodeReport]) {
-    if let Some(versions) = differences(reports, |report| &report.version) {
+    if let Some(versions) = differences(reports, |report| Some(&report.version)) {
         let finding = findings.add(
             Severity::Warning,
             "versions-differ",
@@ -292,9 +292,7 @@ fn compare(findings: &mut Findings, reports: &[NodeReport]) {
     for key in keys.filter(|key| {
         SHARED_SETTINGS.iter().any(|shared| key.starts_with(shared)) && !key.ends_with("_file")
     }) {
-        if let Some(values) = differences(reports, |report| {
-            report.settings.get(key).map_or("", String::as_str)
-        }) {
+        if let Some(values) = differences(reports, |report| report.settings.get(key)) {
             let finding = findings.add(
                 Severity::Warning,
                 "settings-differ",
@@ -308,15 +306,20 @@ fn compare(findings: &mut Findings, reports: &[NodeReport]) {
     }
 }
 
-/// The value of each node, if they are not all equal.
-fn differences(reports: &[NodeReport], value: impl Fn(&NodeReport) -> &str) -> Option<String> {
-    let differs = reports
-        .windows(2)
-        .any(|pair| value(&pair[0]) != value(&pair[1]));
+/// The value of each node, if they are not all equal. A node of an earlier release may have none.
+fn differences(
+    reports: &[NodeReport],
+    value: impl Fn(&NodeReport) -> Option<&String>,
+) -> Option<String> {
+    let values: Vec<_> = reports
+        .iter()
+        .filter_map(|report| Some((value(report)?, report.node)))
+        .collect();
+    let differs = values.windows(2).any(|pair| pair[0].0 != pair[1].0);
     differs.then(|| {
-        reports
+        values
             .iter()
-            .map(|report| format!("{} on node {}", value(report), report.node))
+            .map(|(value, node)| format!("{value} on node {node}"))
             .collect::<Vec<_>>()
             .join("; ")
     })
