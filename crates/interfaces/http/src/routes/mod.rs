@@ -59,6 +59,8 @@ pub use self::metrics::MetricsText;
             Errors are problem details (RFC 9457) with a `code` that never changes its meaning.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
+    // Relative to the document, so that it is right under the path of a proxy.
+    servers((url = ".")),
     tags(
         (name = "records", description = "Publish and read"),
         (name = "scheduled", description = "Publish later"),
