@@ -72,8 +72,8 @@ pub(crate) async fn run(
     let keyring = keyring.as_ref();
     let status = Arc::new(Status::new(config));
     let ports = Ports::reserve(&config.listen, &status.own_conditions).await?;
-    let (tasks, last) = (TaskTracker::new(), CancellationToken::new());
-    tasks.spawn(memory::start(config, &status, last.clone()));
+    let last = CancellationToken::new();
+    let tasks = watch_process(config, &status, &last);
     let authenticator = Arc::new(callers::BrokerAuthenticator::default());
     let callers = Callers::new(authenticator.clone(), config.publish_limit);
     let observation = Observation::new(config, status.clone(), &recorder);
@@ -113,9 +113,7 @@ pub(crate) async fn run(
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());
     let announcing = announce_ready(node.broker(), stop_signals.audience());
-    let updating = ready_file::update_while_ready(config.ready_file.clone(), status.clone());
     tasks.spawn(last.clone().run_until_cancelled_owned(announcing));
-    tasks.spawn(last.clone().run_until_cancelled_owned(updating));
     tokio::select! {
         () = stop_signals.stop() => {}
         reason = node.failure() => return Err(NodeError::Failed { reason }),
@@ -140,6 +138,21 @@ pub(crate) async fn run(
     tasks.wait().await;
     tracing::info!("stopped");
     Ok(())
+}
+
+/// Starts the tasks that report the memory and the readiness of the node.
+fn watch_process(
+    config: &ServerConfig,
+    status: &Arc<Status>,
+    stop: &CancellationToken,
+) -> TaskTracker {
+    let tasks = TaskTracker::new();
+    tasks.spawn(memory::start(config, status, stop.clone()));
+    if let Some(path) = config.ready_file.clone() {
+        let updating = ready_file::update_while_ready(path, status.clone());
+        tasks.spawn(stop.clone().run_until_cancelled_owned(updating));
+    }
+    tasks
 }
 
 /// `None` if tracing is off.

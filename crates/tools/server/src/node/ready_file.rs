@@ -16,10 +16,7 @@ use super::status::Status;
 
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) async fn update_while_ready(path: Option<PathBuf>, status: Arc<Status>) {
-    let Some(path) = path else {
-        return;
-    };
+pub(super) async fn update_while_ready(path: PathBuf, status: Arc<Status>) {
     let mut has_failed = false;
     loop {
         if status.report().not_ready.is_empty() {
