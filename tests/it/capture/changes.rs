@@ -94,7 +94,10 @@ async fn table(session: &Session, table: &str) -> BTreeMap<i64, Value> {
 pub(crate) async fn wait_until_equal(client: &Client, session: &Session, tables: &[&str]) {
     for name in tables {
         let mut difference = String::new();
+        let topic = crate::support::topics::name(name);
         let equal = async || {
+            // The connector may not have created it yet.
+            client.admin().describe_topic(&topic).await.ok()?;
             let (expected, found) = (table(session, name).await, rows(client, name).await);
             difference = format!(
                 "{} rows in the table, {} in the topic",

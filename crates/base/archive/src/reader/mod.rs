@@ -118,13 +118,14 @@ impl Reader {
             if is_page(entry) && entry.first_appended_at_ms >= oldest_ms {
                 break;
             }
-            let extents = self.expand(entry).await?;
-            let expired = extents
-                .iter()
-                .take_while(|one| one.appended_at_ms < oldest_ms);
-            end = expired.last().map_or(end, |last| last.end_offset.max(end));
-            if end < entry.end_offset {
-                break;
+            for extent in self.expand(entry).await? {
+                if extent.appended_at_ms >= oldest_ms {
+                    return Ok(end.min(offsets.end));
+                }
+                // An extent of aborted records has no time, and a consumer may be there. It expires with the next one.
+                if extent.record_count > 0 {
+                    end = end.max(extent.end_offset);
+                }
             }
         }
         Ok(end.min(offsets.end))

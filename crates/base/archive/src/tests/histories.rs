@@ -58,6 +58,26 @@ async fn archive_has_no_gap_and_no_wrong_byte_with_a_faulty_store() {
 }
 
 #[tokio::test]
+async fn offsets_of_aborted_records_expire_with_the_next_record() {
+    let (store, _) = stores(0, 0.0);
+    let mut cluster = Cluster::new(&store);
+    let mut writer = Writer::open(store.clone(), CONFIG, &cluster.cut())
+        .await
+        .unwrap();
+    cluster.logs[0].append(100, Some(1));
+    cluster.logs[0].end_transaction(1, false);
+    writer.write(&cluster.cut(), &cluster, false).await.unwrap();
+    cluster.logs[0].append(100, None);
+    writer.write(&cluster.cut(), &cluster, false).await.unwrap();
+
+    let (reader, end) = (Reader::new(store, 10_000), cluster.logs[0].cut.end_offset);
+    for (oldest_ms, expected) in [(100, 0), (101, end)] {
+        let expired = reader.expired_end(cluster.origin, partition(0), 0..end, oldest_ms);
+        assert_eq!(expired.await, Ok(expected));
+    }
+}
+
+#[tokio::test]
 async fn deleted_records_leave_the_store_after_the_retention() {
     let (store, _) = stores(0, 0.0);
     let mut cluster = Cluster::new(&store);
