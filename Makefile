@@ -418,7 +418,7 @@ chaos-transactions: chaos-librdkafka ## Run chaos for 30 minutes with transactio
 	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1800) \
 		CHAOS_ARGS="--workloads transactions,kafka-transactions,tail --rate 800 --faults $(KAFKA_FAULTS) $(CHAOS_ARGS)"
 
-RELEASED_WORKLOADS := assigned,compacted,idempotent,pipelined,groups,jobs,http,tail,topics,subscriptions,scheduled,capture,steady,kafka,services
+RELEASED_WORKLOADS := services,assigned,compacted,idempotent,pipelined,groups,jobs,http,tail,topics,subscriptions,scheduled,capture,steady,kafka
 .PHONY: chaos-upgrade
 chaos-upgrade: chaos-librdkafka ## Upgrade from the previous release node by node, while all its workloads run, in 4 minutes (CHAOS_ARGS=)
 	@released=$$($(WITH_LIBRARIES) .ci/released-binary build) && PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=180 \

@@ -24,6 +24,7 @@ mod api;
 mod broker;
 mod controllers;
 mod core;
+mod expected_cluster;
 mod limits;
 mod local;
 mod registry;

@@ -22,6 +22,7 @@ use crate::core::memory;
 use crate::core::node::Node;
 use crate::core::quotas;
 use crate::core::status_layer::{self, Callers};
+use crate::expected_cluster::check_expected_cluster;
 use crate::limits::GRPC_CONCURRENT_STREAMS_MAX;
 use crate::registry::{self, Audience, add_services};
 
@@ -78,7 +79,7 @@ pub(crate) fn public_routes(
         Some(_) => auth::limit_open_calls(services),
         None => services,
     };
-    let services = auth::check_expected_cluster(services, &api.node);
+    let services = check_expected_cluster(services, &api.node);
     status_layer::through(services, Callers::Clients).prepare()
 }
 

@@ -9,7 +9,6 @@
 mod auth_layer;
 mod authenticator;
 mod config;
-mod expected_cluster;
 pub(crate) mod forwarded_caller;
 mod open_calls;
 mod valid_until;
@@ -17,6 +16,5 @@ mod valid_until;
 pub(crate) use auth_layer::{accept_forwarded_callers, authenticate_clients};
 pub(crate) use authenticator::{Authenticator, BOOTSTRAP, scram_key_of};
 pub use config::{AuthConfig, BootstrapKey};
-pub(crate) use expected_cluster::check_expected_cluster;
 pub(crate) use open_calls::limit_open_calls;
 pub(crate) use valid_until::ValidUntil;
