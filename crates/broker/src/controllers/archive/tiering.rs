@@ -38,17 +38,18 @@ async fn offload_all(api: &Api, started: Timestamp) -> Result<(), String> {
     if tiered.is_empty() {
         return Ok(());
     }
-    let stopped = |id, problem: &str| {
-        format!(
+    let stopped = |id, problem: &str| match awaits_first_point(node, started) {
+        true => Ok(()),
+        false => Err(format!(
             "tiered topics keep their records on the disks, because node {id} cannot read the archive: {problem}"
-        )
+        )),
     };
     let probes = probe_nodes(&api.backups).await;
     if let Some((id, problem)) = probes
         .iter()
         .find_map(|(id, probe)| Some((*id, probe.problem.as_ref()?)))
     {
-        return Err(stopped(id, problem));
+        return stopped(id, problem);
     }
     let is_short = |host| {
         probes
@@ -76,15 +77,9 @@ async fn offload_all(api: &Api, started: Timestamp) -> Result<(), String> {
     let Some(archive) = node.archive.as_ref().filter(|_| !due.is_empty()) else {
         return Ok(());
     };
-    let interval_ms = node
-        .config
-        .archive
-        .as_ref()
-        .map_or(0, |config| config.interval.as_millis() as u64);
     let point = match archive.reader.point(state.origin(), |_| false).await {
-        // The first point of a new cluster is still to come.
-        Err(_) if node.now().minus_millis(2 * interval_ms) < started => return Ok(()),
-        point => point.map_err(|error| stopped(node.id, &error.to_string()))?,
+        Ok(point) => point,
+        Err(error) => return stopped(node.id, &error.to_string()),
     };
     // An earlier point may be of a log that the disks no longer have.
     if point.written_at_ms >= started.as_millis() {
@@ -93,6 +88,14 @@ async fn offload_all(api: &Api, started: Timestamp) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// The archive of a new cluster is empty for its first interval.
+fn awaits_first_point(node: &Node, started: Timestamp) -> bool {
+    node.config.archive.as_ref().is_some_and(|config| {
+        let interval_ms = config.interval.as_millis() as u64;
+        node.now().minus_millis(2 * interval_ms) < started
+    })
 }
 
 async fn offload(
