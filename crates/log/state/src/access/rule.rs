@@ -52,8 +52,8 @@ impl AccessRule {
         };
         let principal = PrincipalPattern::parse(principal)?;
         let denied = action.strip_prefix(DENY);
-        let known = AccessAction::parse(denied.unwrap_or(action));
-        let action = known.ok_or_else(|| AccessRuleError::UnknownAction {
+        let action = denied.unwrap_or(action);
+        let action = AccessAction::parse(action).ok_or_else(|| AccessRuleError::UnknownAction {
             found: action.to_owned(),
         })?;
         Ok(Self {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_protocol::v1;
 use flotilla_protocol::v1::access_client::AccessClient;
+use flotilla_protocol::{ApiError, v1};
 use flotilla_types::Timestamp;
+use tonic::Status;
 
 use super::Admin;
 use crate::core::{Repeat, within};
@@ -90,7 +91,10 @@ impl Admin {
         let request = v1::ChangeRulesRequest { grant, revoke };
         let send = |channel, timeout| {
             let request = within(timeout, request.clone());
-            async move { access_client(channel).change_rules(request).await }
+            async move {
+                let response = access_client(channel).change_rules(request).await;
+                response.map_err(explain_unknown_denial)
+            }
         };
         let response = self.core.call(Repeat::Always, send).await?;
         Ok(ChangedRules {
@@ -199,4 +203,16 @@ impl Admin {
 
 fn access_client(channel: NodeChannel) -> AccessClient<NodeChannel> {
     AccessClient::new(channel)
+}
+
+/// A node of an earlier release takes `deny-` for a part of the action.
+fn explain_unknown_denial(status: Status) -> Status {
+    if !status.message().contains("unknown action \"deny-") {
+        return status;
+    }
+    let mut error = ApiError::from_status(&status);
+    error.message =
+        "a node runs an earlier release, which has no rules that deny: upgrade all nodes"
+            .to_owned();
+    error.into()
 }
