@@ -80,6 +80,7 @@ def check_manifests() -> None:
     run("kubectl", "create", "--namespace=restricted", "--dry-run=server", "--warnings-as-errors", "--filename=-", stdin=plain)
     for value, reason in (
         ("replicas=2", "minimum"),
+        ("memory=64Mi", "raise memory"),
         ("replica=5", "not allowed"),
         ("archive.secretName=bucket", "needs archive.url"),
         ("kafka.external.enabled=true", "kafka.external.host is empty"),

@@ -7,6 +7,10 @@
 {{- if and $running (lt (int .Values.replicas) (int $running.spec.replicas)) (not .Values.allowScaleDown) }}
 {{- fail (printf "replicas is %v, but %v nodes run: drain the others with `flotilla cluster drain`, then set allowScaleDown=true" .Values.replicas $running.spec.replicas) }}
 {{- end }}
+{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
+{{- if lt (mulf (regexFind "^[0-9.]+" .Values.memory) (get $units (regexFind "[A-Z]i?$" .Values.memory))) (mulf 128 $units.Mi) }}
+{{- fail "a node does not start with less than 128Mi: raise memory" }}
+{{- end }}
 {{- if and .Values.tls.secretPrefix (gt (int .Values.replicas) (int .Values.tls.nodesMax)) }}
 {{- fail "replicas is greater than tls.nodesMax: raise tls.nodesMax first" }}
 {{- end }}
