@@ -203,7 +203,8 @@ fn over_tls(endpoint: &Endpoint, tls: ClientTls, timeout: Duration) -> Channel {
 /// Converts the status of a failed call to the node at this address. If the connection could not be
 /// established, no request was sent, so the error is definite. Other transport errors are not.
 pub(crate) fn read_status(address: &str, status: &Status) -> ApiError {
-    if is_unconnected(status) {
+    let mut error = ApiError::from_status(status);
+    if has_missed_node(status, &error) {
         let cause = causes(status)
             .last()
             .map(ToString::to_string)
@@ -216,7 +217,6 @@ pub(crate) fn read_status(address: &str, status: &Status) -> ApiError {
         let message = format!("node {address} does not answer in time");
         return ApiError::new(ErrorCode::Timeout, message);
     }
-    let mut error = ApiError::from_status(status);
     // Describes a broken connection. Errors that the node itself has returned are unchanged.
     if let Some(cause) = causes(status).last() {
         error.message = format!("the connection to {address} broke: {cause}");
@@ -242,8 +242,12 @@ pub(crate) fn is_closed_early(error: &ApiError) -> bool {
 
 /// Whether a call ended because there was no connection to the node, or because its address leads to another cluster.
 pub(crate) fn is_unconnected(status: &Status) -> bool {
+    has_missed_node(status, &ApiError::from_status(status))
+}
+
+fn has_missed_node(status: &Status, decoded: &ApiError) -> bool {
     causes(status).any(|error| error.is::<tonic::ConnectError>())
-        || ApiError::from_status(status).reason() == Some(ErrorReason::WrongAdvertisedAddress)
+        || decoded.reason() == Some(ErrorReason::WrongAdvertisedAddress)
 }
 
 fn causes(status: &Status) -> impl Iterator<Item = &(dyn Error + 'static)> {

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_http::NodeStatus;
 use rustix::fs::{Timespec, Timestamps, UTIME_NOW, futimens};
 use tokio::task::spawn_blocking;
 
@@ -19,7 +18,7 @@ const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn update_while_ready(path: PathBuf, status: Arc<Status>) {
     let mut has_failed = false;
     loop {
-        if status.report().not_ready.is_empty() {
+        if status.is_ready() {
             let file = path.clone();
             let touched = spawn_blocking(move || touch(&file)).await;
             let error = touched.unwrap_or_else(|error| Err(error.into())).err();

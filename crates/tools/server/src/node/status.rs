@@ -51,6 +51,26 @@ pub(super) struct Parts {
     pub(super) clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
 }
 
+impl Parts {
+    fn metadata_leader(&self) -> Option<NodeId> {
+        self.raft
+            .confirmed_leadership(RaftGroupId::METADATA)?
+            .leader
+    }
+
+    /// Why the node is not ready.
+    fn not_ready(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
+        if !*self.joined.borrow() || self.lagging.borrow().is_none() {
+            reasons.push("the node has not joined the cluster yet".to_owned());
+        }
+        if self.metadata_leader().is_none() {
+            reasons.push(NO_LEADER.to_owned());
+        }
+        reasons
+    }
+}
+
 impl Status {
     pub(super) fn new(config: &ServerConfig) -> Self {
         Self {
@@ -74,6 +94,10 @@ impl Status {
 
     pub(super) fn stopping(&self) {
         *self.phase.write() = Phase::Stopping;
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        matches!(&*self.phase.read(), Phase::Running(parts) if parts.not_ready().is_empty())
     }
 
     /// The other nodes, and whether this one is connected to each.
@@ -107,16 +131,8 @@ impl Status {
             Phase::Stopping => return (vec!["the node is stopping".to_owned()], vec![]),
             Phase::Running(parts) => Arc::clone(parts),
         };
-        let leader = parts.raft.confirmed_leadership(RaftGroupId::METADATA);
-        let leader = leader.and_then(|leadership| leadership.leader);
-        let mut not_ready = Vec::new();
+        let leader = parts.metadata_leader();
         let lagging = parts.lagging.borrow().clone();
-        if !*parts.joined.borrow() || lagging.is_none() {
-            not_ready.push("the node has not joined the cluster yet".to_owned());
-        }
-        if leader.is_none() {
-            not_ready.push(NO_LEADER.to_owned());
-        }
         let checks = vec![
             check_disk(&parts.storage),
             check_sealing(parts.storage.sealing_trouble()),
@@ -130,7 +146,7 @@ impl Status {
             check_metadata(leader, self.node),
             check_conditions(&self.conditions()),
         ];
-        (not_ready, checks)
+        (parts.not_ready(), checks)
     }
 }
 
