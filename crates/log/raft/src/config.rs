@@ -81,6 +81,12 @@ impl RaftConfig {
         Duration::from_millis(self.election_max_ms)
     }
 
+    /// A leader waits for the response to a heartbeat for as long as that can renew its lease. Otherwise, it would refuse
+    /// all proposals if responses are slow, while its heartbeats prevent the election of another leader.
+    pub(crate) fn heartbeat_timeout(&self) -> Duration {
+        Duration::from_millis(self.election_max_ms)
+    }
+
     pub(crate) fn quiesce_after(&self) -> Option<Duration> {
         self.quiesce_after_ms.map(Duration::from_millis)
     }

@@ -1,5 +1,6 @@
 //! Injects all faults into a cluster of three real nodes.
 
+use std::fs::File;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use flotilla_proxy::{Condition, Network, Plan, Route};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::process::Command;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
@@ -263,4 +265,47 @@ async fn the_nodes_of_a_killed_run_are_found_and_ended() {
     assert_eq!(cleaned.mount_points.len(), 2, "{cleaned:?}");
     let again = clean_up(directory.path()).await.unwrap();
     assert_eq!(again, CleanedUp::default());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_works_if_a_round_trip_exceeds_the_heartbeat_interval() {
+    const ONE_WAY: Duration = Duration::from_millis(85);
+    let directory = TempDir::new().unwrap();
+    let options = options(binary(), &directory, DiskKind::Directory);
+    let mut cluster = Cluster::start(options).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
+    let bootstrap = format!("--bootstrap={}", cluster.client_addresses()[0]);
+    let record = directory.path().join("record");
+    std::fs::write(&record, "order\n").unwrap();
+    let run = async |arguments: &str| {
+        let mut command = Command::new(binary());
+        command
+            .args(arguments.split(' '))
+            .arg(&bootstrap)
+            .kill_on_drop(true);
+        command.stdin(File::open(&record).unwrap());
+        let output = timeout(TIMEOUT, command.output())
+            .await
+            .expect(arguments)
+            .unwrap();
+        assert!(output.status.success(), "{arguments}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    run("topic create busy --partitions 1").await;
+    run("topic create idle --partitions 1").await;
+
+    let slow = Plan::both(Condition::delay(ONE_WAY, ONE_WAY));
+    for (from, to) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
+        cluster
+            .network()
+            .set_plan(&id(from).name(), &id(to).name(), slow)
+            .unwrap();
+    }
+    // These round trips outlast the leases from before.
+    for _ in 0..5 {
+        run("produce busy").await;
+    }
+    run("produce idle").await;
+    assert_eq!(run("consume idle").await, "order\n");
+    run("topic create late --partitions 1").await;
 }

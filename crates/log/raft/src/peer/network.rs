@@ -44,6 +44,7 @@ pub(crate) struct NetworkFactory {
     links: Arc<Links>,
     credentials: Arc<Credentials>,
     replication_timeout: Duration,
+    heartbeat_timeout: Duration,
     silence_timeout: Duration,
 }
 
@@ -59,6 +60,7 @@ impl NetworkFactory {
             links,
             credentials,
             replication_timeout: config.replication_timeout(),
+            heartbeat_timeout: config.heartbeat_timeout(),
             silence_timeout: config.leadership_doubt(),
         }
     }
@@ -70,6 +72,7 @@ impl NetworkFactory {
             links: self.links.clone(),
             credentials: self.credentials.clone(),
             replication_timeout: self.replication_timeout,
+            heartbeat_timeout: self.heartbeat_timeout,
             silence_timeout: self.silence_timeout,
             purpose,
         }
@@ -102,6 +105,7 @@ pub(crate) struct Network {
     links: Arc<Links>,
     credentials: Arc<Credentials>,
     replication_timeout: Duration,
+    heartbeat_timeout: Duration,
     silence_timeout: Duration,
     purpose: Purpose,
 }
@@ -221,7 +225,7 @@ impl NetStreamAppend<TypeConfig> for Network {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        option: RPCOption,
+        _: RPCOption,
     ) -> BoxFuture<'s, Result<AppendResults<'s>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
@@ -234,7 +238,7 @@ impl NetStreamAppend<TypeConfig> for Network {
                 Purpose::Heartbeat if !link.is_responding(self.silence_timeout) => {
                     return Err(unreachable(&ConnectionError::NotConnected(self.target)));
                 }
-                Purpose::Heartbeat => (FrameKind::Heartbeat, option.soft_ttl()),
+                Purpose::Heartbeat => (FrameKind::Heartbeat, self.heartbeat_timeout),
                 Purpose::Replication => (FrameKind::Append, self.replication_timeout),
             };
             let run = AppendRun::new(input, link, kind, self.group, timeout);
