@@ -33,9 +33,9 @@ mod serving;
 pub use crate::api::cluster::NodeReporter;
 pub use crate::broker::Broker;
 pub use crate::core::auth::{AuthConfig, BootstrapKey};
-pub use crate::core::clock::{Clock, SystemClock};
 pub use crate::core::config::{ArchiveConfig, BrokerConfig};
 pub use crate::core::parts::{BrokerParts, RecordRoom};
+pub use crate::core::time::clock::{Clock, SystemClock};
 pub use crate::serving::{peer_server, public_server};
 pub use flotilla_archive::{ArchiveCredentials, ArchiveError, ArchiveLocation, ArchiveStore};
 pub use flotilla_identity::{

@@ -1,16 +1,13 @@
-//! Compares the clocks of the nodes, and updates the [cluster time](crate::core::agreed_time).
+//! Compares the clocks of the nodes, and updates the [cluster time](crate::core::time::agreed).
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_state::metadata::{FormatLevel, NodeDuty};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::core::agreed_time::agree;
 use crate::core::node::Node;
+use crate::core::peer_clocks::{LEVEL, correction_for, lead_over_peers};
 
-/// From this format level on, all nodes report their clocks.
-const LEVEL: FormatLevel = FormatLevel::new(1);
 /// Interval at which clocks are compared.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Time without a majority after which a warning is logged, and interval at which it is repeated.
@@ -21,23 +18,22 @@ pub(crate) async fn run(node: Arc<Node>) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut warned_at = Instant::now();
-    let mut was_off = false;
+    let (mut was_off, mut was_confirmed) = (false, false);
     loop {
         tokio::select! {
             () = node.stop.cancelled() => return,
             _ = ticks.tick() => {}
         }
-        let state = node.state();
-        let members = state.nodes().filter(|one| one.duty != NodeDuty::Removed);
-        let ahead = node.raft.clocks_ahead();
-        let others: Vec<i64> = ahead.values().copied().collect();
-        let correction_ms = match state.format_level() < LEVEL {
-            // Nodes of the previous release do not report their clocks.
-            true => Some(0),
-            false => agree(members.count(), &others),
-        };
-        node.agreed_time.set(correction_ms);
+        let correction_ms = node
+            .agreed_time
+            .compare(|| node.own_time(), || correction_for(&node, 0));
         node.agreed_time.observe(node.now());
+        was_confirmed |= correction_ms.is_some() && node.state().format_level() >= LEVEL;
+        if correction_ms.is_some() {
+            node.agreed_time.set_doubt(0);
+        } else if !was_confirmed && let Some(lead_ms) = lead_over_peers(&node) {
+            node.agreed_time.set_doubt(lead_ms);
+        }
         let is_off = correction_ms.is_some_and(|correction_ms| correction_ms != 0);
         node.raft.set_clock_off(is_off);
         if is_off && (!was_off || warned_at.elapsed() >= WARNING_INTERVAL) {
@@ -52,7 +48,7 @@ pub(crate) async fn run(node: Arc<Node>) {
         if correction_ms.is_none() && warned_at.elapsed() >= WARNING_INTERVAL {
             warned_at = Instant::now();
             tracing::error!(
-                peers_ahead_ms = ?ahead,
+                peers_ahead_ms = ?node.raft.clocks_ahead(),
                 "no majority of the nodes agrees on the time, so no records are deleted by age: correct the clocks, \
                  or start the missing nodes"
             );

@@ -2,12 +2,10 @@
 //! calls. Nothing here imports from `api` or `controllers`.
 
 pub(crate) mod access;
-pub(crate) mod agreed_time;
 pub(crate) mod archive;
 pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod call;
-pub(crate) mod clock;
 pub(crate) mod cluster_identity;
 pub(crate) mod compute;
 pub(crate) mod config;
@@ -24,12 +22,14 @@ pub(crate) mod name_pattern;
 pub(crate) mod node;
 pub(crate) mod origin;
 pub(crate) mod parts;
+pub(crate) mod peer_clocks;
 pub(crate) mod peers;
 pub(crate) mod quotas;
 pub(crate) mod reconciled;
 pub(crate) mod replication;
 pub(crate) mod router;
 pub(crate) mod status_layer;
+pub(crate) mod time;
 pub(crate) mod topic_searches;
 pub(crate) mod unreadable;
 pub(crate) mod usage;

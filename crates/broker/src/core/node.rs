@@ -15,7 +15,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::core::agreed_time::AgreedTime;
 use crate::core::archive::NodeArchive;
 use crate::core::auth::Authenticator;
 use crate::core::config::BrokerConfig;
@@ -25,6 +24,7 @@ use crate::core::meters::Meters;
 use crate::core::parts::{BrokerParts, RecordRoom};
 use crate::core::peers::Peers;
 use crate::core::reconciled::Reconciled;
+use crate::core::time::agreed::AgreedTime;
 use crate::core::topic_searches::TopicSearches;
 use crate::core::usage::Usage;
 
@@ -114,7 +114,7 @@ impl Node {
         self.state.clone()
     }
 
-    /// The cluster time, or the time of this node if the nodes do not agree.
+    /// The cluster time. While the nodes do not agree, it continues with the clock of this node, but without its jumps.
     pub(crate) fn now(&self) -> Timestamp {
         self.agreed_time.correct(self.parts.clock.now())
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flotilla_raft::{Metadata, RaftNode};
 use tokio::sync::watch;
 
-use crate::core::clock::Clock;
+use crate::core::time::clock::Clock;
 
 /// The components that the broker needs from its node.
 #[derive(Clone)]

@@ -1,10 +1,11 @@
 //! Injects all faults into a cluster of three real nodes.
 
-use std::fs::File;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::process::Stdio;
 use std::time::Duration;
 
+use flotilla_harness::http::{HttpRequest, ask};
 use flotilla_proxy::{Condition, Network, Plan, Route};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -54,6 +55,32 @@ async fn get(http: SocketAddr, path: &str) -> String {
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
     response.split(' ').nth(1).unwrap_or_default().to_owned()
+}
+
+/// Runs a command against the first node, and returns its output.
+async fn run(cluster: &Cluster, arguments: &str, input: &str) -> String {
+    let mut child = Command::new(binary())
+        .args(arguments.split(' '))
+        .arg(format!("--bootstrap={}", cluster.client_addresses()[0]))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    child
+        .stdin
+        .take()
+        .unwrap()
+        .write_all(input.as_bytes())
+        .await
+        .unwrap();
+    let output = timeout(TIMEOUT, child.wait_with_output())
+        .await
+        .expect(arguments)
+        .unwrap();
+    assert!(output.status.success(), "{arguments}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 async fn until_refused(address: SocketAddr) {
@@ -274,25 +301,8 @@ async fn cluster_works_if_a_round_trip_exceeds_the_heartbeat_interval() {
     let options = options(binary(), &directory, DiskKind::Directory);
     let mut cluster = Cluster::start(options).await.unwrap();
     cluster.wait_all_ready(TIMEOUT).await.unwrap();
-    let bootstrap = format!("--bootstrap={}", cluster.client_addresses()[0]);
-    let record = directory.path().join("record");
-    std::fs::write(&record, "order\n").unwrap();
-    let run = async |arguments: &str| {
-        let mut command = Command::new(binary());
-        command
-            .args(arguments.split(' '))
-            .arg(&bootstrap)
-            .kill_on_drop(true);
-        command.stdin(File::open(&record).unwrap());
-        let output = timeout(TIMEOUT, command.output())
-            .await
-            .expect(arguments)
-            .unwrap();
-        assert!(output.status.success(), "{arguments}: {output:?}");
-        String::from_utf8(output.stdout).unwrap()
-    };
-    run("topic create busy --partitions 1").await;
-    run("topic create idle --partitions 1").await;
+    run(&cluster, "topic create busy --partitions 1", "").await;
+    run(&cluster, "topic create idle --partitions 1", "").await;
 
     let slow = Plan::both(Condition::delay(ONE_WAY, ONE_WAY));
     for (from, to) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
@@ -303,9 +313,42 @@ async fn cluster_works_if_a_round_trip_exceeds_the_heartbeat_interval() {
     }
     // These round trips outlast the leases from before.
     for _ in 0..5 {
-        run("produce busy").await;
+        run(&cluster, "produce busy", "order").await;
     }
-    run("produce idle").await;
-    assert_eq!(run("consume idle").await, "order\n");
-    run("topic create late --partitions 1").await;
+    run(&cluster, "produce idle", "order").await;
+    assert_eq!(run(&cluster, "consume idle", "").await, "order\n");
+    run(&cluster, "topic create late --partitions 1", "").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn message_ids_outlast_a_jump_of_the_leaders_clock() {
+    if let Err(reason) = Clocks::can_be_set() {
+        println!("skipped: {reason}");
+        return;
+    }
+    let directory = TempDir::new().unwrap();
+    let mut options = options(binary(), &directory, DiskKind::Directory);
+    options.clocks = Clocks::Own;
+    let mut cluster = Cluster::start(options).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
+    run(&cluster, "topic create orders --partitions 3", "").await;
+    let http = cluster.http_addresses()[0].to_string();
+    let publish_all = async || {
+        for n in 0..30 {
+            let request =
+                HttpRequest::post("/publish/orders", "{}").header("X-KB-MessageID", n.to_string());
+            let response = ask(&http, &request).await.unwrap();
+            assert!(response.status < 300, "{}", response.text());
+        }
+    };
+    publish_all().await;
+
+    // The remaining two cannot tell whose clock is right, so each keeps its leaderships.
+    cluster.stop(id(3)).await.unwrap();
+    cluster.node_mut(id(1)).unwrap().set_clock(3_600).unwrap();
+    publish_all().await;
+    assert_eq!(
+        run(&cluster, "consume orders", "").await.lines().count(),
+        30
+    );
 }

@@ -22,6 +22,7 @@ use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peer_clocks::confirmed_time;
 use crate::core::quotas::storage;
 use crate::core::router::Located;
 use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_MESSAGE_BYTES_MAX};
@@ -67,11 +68,11 @@ impl ScheduledService {
         let mut record = record.ok_or_else(|| errors::invalid("the request has no record"))?;
         let partition = PartitionIndex::new(request.partition.unwrap_or(0));
         let located = node.locate(&topic, partition).await?;
-        let now = node.now();
-        if node.agreed_time.has_just_jumped(now) {
-            let message = "the clock of this node has just jumped: try again in a moment";
-            return Err(ApiError::new(ErrorCode::Overloaded, message));
-        }
+        let now = confirmed_time(node).await.ok_or_else(|| {
+            let message = "no majority of the nodes confirms the time, or it has just jumped: try again, and run \
+                           `flotilla doctor` if this lasts";
+            ApiError::new(ErrorCode::Overloaded, message)
+        })?;
         let due = read_due(request.due, now, &located)?;
         refuse_large(&record)?;
         labels::check_message_id(record.message_id.as_deref())?;

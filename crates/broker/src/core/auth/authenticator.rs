@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::config::AuthConfig;
 use super::valid_until::ValidUntil;
-use crate::core::clock::Clock;
 use crate::core::copy_note::doubt_refusal;
+use crate::core::time::clock::Clock;
 
 /// Prefix of API keys. Tokens never start with it.
 const KEY_PREFIX: &str = "flk_";

@@ -19,13 +19,13 @@ const MEMORY: Duration = Duration::from_secs(5);
 /// Returns the time of day.
 pub type WallClock = Box<dyn Fn() -> Timestamp + Send + Sync>;
 
-/// The clock of this node, and its differences to the clocks of the peers.
+/// The clock of this node, and those of the peers.
 #[derive(Default)]
 pub(crate) struct Clocks {
     own: OnceLock<WallClock>,
-    /// For each peer, how many milliseconds its clock is ahead of the clock of this node, and when this was
-    /// measured.
-    ahead: Mutex<BTreeMap<NodeId, (i64, Instant)>>,
+    /// The last time that each peer has sent, in milliseconds, and when it arrived. Unlike a difference, this stays valid
+    /// if the clock of this node jumps.
+    heard: Mutex<BTreeMap<NodeId, (i64, Instant)>>,
     is_off: AtomicBool,
 }
 
@@ -45,19 +45,24 @@ impl Clocks {
 
     /// Records the time in a ping. Pings of earlier releases contain no time.
     pub(crate) fn on_ping(&self, peer: NodeId, body: &[u8]) {
-        let theirs = body.try_into().map(i64::from_be_bytes);
-        if let (Some(clock), Ok(theirs)) = (self.own.get(), theirs) {
-            let ahead_ms = theirs.saturating_sub(clock().as_millis());
-            self.ahead.lock().insert(peer, (ahead_ms, Instant::now()));
+        if let Ok(theirs) = body.try_into().map(i64::from_be_bytes) {
+            self.heard.lock().insert(peer, (theirs, Instant::now()));
         }
     }
 
     /// How many milliseconds the clock of each peer is ahead of the clock of this node. Contains only recent
     /// measurements.
     pub(crate) fn ahead(&self) -> BTreeMap<NodeId, i64> {
-        let mut ahead = self.ahead.lock();
-        ahead.retain(|_, (_, heard_at)| heard_at.elapsed() < MEMORY);
-        ahead.iter().map(|(peer, (ms, _))| (*peer, *ms)).collect()
+        let Some(own) = self.own.get().map(|clock| clock().as_millis()) else {
+            return BTreeMap::new();
+        };
+        let mut heard = self.heard.lock();
+        heard.retain(|_, (_, at)| at.elapsed() < MEMORY);
+        let ahead = heard.iter().map(|(peer, (sent, at))| {
+            let theirs = sent.saturating_add(at.elapsed().as_millis() as i64);
+            (*peer, theirs.saturating_sub(own))
+        });
+        ahead.collect()
     }
 
     /// Whether the other nodes agree on a different time than the clock of this node.
@@ -72,6 +77,8 @@ impl Clocks {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::AtomicI64;
+
     use super::*;
 
     const PEER: NodeId = NodeId::new(2);
@@ -89,6 +96,19 @@ mod tests {
         assert_eq!(here.ahead(), BTreeMap::from([(PEER, 90_000)]));
         tokio::time::advance(MEMORY).await;
         assert!(here.ahead().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn jump_of_the_own_clock_shows_before_the_next_ping() {
+        static NOW_MS: AtomicI64 = AtomicI64::new(1_000);
+        let here = Clocks::default();
+        here.set_own(Box::new(|| {
+            Timestamp::from_millis(NOW_MS.load(Ordering::SeqCst))
+        }));
+        here.on_ping(PEER, &clocks(1_000).ping());
+        tokio::time::advance(Duration::from_secs(1)).await;
+        NOW_MS.store(92_000, Ordering::SeqCst);
+        assert_eq!(here.ahead(), BTreeMap::from([(PEER, -90_000)]));
     }
 
     #[test]

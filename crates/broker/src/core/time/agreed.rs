@@ -4,8 +4,11 @@
 //! Therefore, nodes exchange their clock values. A node whose clock differs from the majority corrects its time
 //! accordingly, and does not lead partitions that other nodes can lead. Without a majority, no records are
 //! deleted by age.
+//!
+//! A jump of the node's clock counts only when a majority agrees with it. One log entry from the future would make a
+//! partition forget its message ids and producers.
 
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flotilla_types::Timestamp;
@@ -17,16 +20,24 @@ const TOLERANCE_MS: i64 = 10_000;
 /// How long the agreed time must have run evenly before clocks of partitions are set back to it. After a power failure
 /// the clocks of all nodes can be in the past until they are synchronized.
 const STEADY_MIN: Duration = Duration::from_secs(600);
-/// How long it can take after a jump of a clock until the comparison has corrected it. Measurements from before the jump
-/// count for 5 seconds.
+/// How long a jump of the agreed time may still be undone, because the last ping of a peer counts for 5 seconds.
 const CORRECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The result of the last comparison, shared by all parts of the node.
 #[derive(Default)]
 pub(crate) struct AgreedTime {
-    correction_ms: AtomicI64,
+    comparison: Mutex<Option<Comparison>>,
     is_agreed: AtomicBool,
+    /// How far the time may be ahead, because the node may have started with a wrong clock.
+    doubt_ms: AtomicU64,
     course: Mutex<Course>,
+}
+
+/// The clock of this node when it was compared with the others.
+#[derive(Clone, Copy)]
+struct Comparison {
+    own: Reading,
+    correction_ms: i64,
 }
 
 /// The recent history of the agreed time.
@@ -38,7 +49,7 @@ struct Course {
     jump: Option<(Instant, Reading)>,
 }
 
-/// The agreed time at a moment of the monotonic clock.
+/// A time of day at a moment of the monotonic clock.
 #[derive(Clone, Copy)]
 struct Reading {
     at: Instant,
@@ -48,8 +59,15 @@ struct Reading {
 impl AgreedTime {
     /// Corrects a value of this node's clock.
     pub(crate) fn correct(&self, own: Timestamp) -> Timestamp {
-        let correction_ms = self.correction_ms.load(Ordering::Relaxed);
-        Timestamp::from_millis(own.as_millis().saturating_add(correction_ms))
+        Timestamp::from_millis(own.as_millis().saturating_add(self.correction_ms(own)))
+    }
+
+    /// The correction of the last comparison, less any jump of the clock since then.
+    fn correction_ms(&self, own: Timestamp) -> i64 {
+        let last = *self.comparison.lock();
+        last.map_or(0, |last| {
+            last.correction_ms.saturating_sub(last.own.jump_ms(own))
+        })
     }
 
     /// Whether a majority agrees on the time, so that records can be deleted by age.
@@ -68,10 +86,15 @@ impl AgreedTime {
         self.before_jump(now).is_some()
     }
 
-    /// `now`, but without a jump into the future that may still be corrected.
+    /// `now`, but without a lead that may still be corrected.
     pub(crate) fn at_least(&self, now: Timestamp) -> Timestamp {
         let before = self.before_jump(now);
-        before.map_or(now, |before| before.continued().min(now))
+        let earliest = now.minus_millis(self.doubt_ms.load(Ordering::Relaxed));
+        before.map_or(earliest, |before| before.continued().min(earliest))
+    }
+
+    pub(crate) fn set_doubt(&self, ms: u64) {
+        self.doubt_ms.store(ms, Ordering::Relaxed);
     }
 
     fn before_jump(&self, now: Timestamp) -> Option<Reading> {
@@ -98,12 +121,21 @@ impl AgreedTime {
         course.steady_since = self.is_agreed().then_some(since);
     }
 
-    pub(crate) fn set(&self, correction_ms: Option<i64>) {
-        if let Some(correction_ms) = correction_ms {
-            self.correction_ms.store(correction_ms, Ordering::Relaxed);
-        }
-        self.is_agreed
-            .store(correction_ms.is_some(), Ordering::Relaxed);
+    /// Adopts and returns the correction that `measure` finds for `clock`. Without one, the time continues evenly.
+    pub(crate) fn compare(
+        &self,
+        clock: impl Fn() -> Timestamp,
+        measure: impl FnOnce() -> Option<i64>,
+    ) -> Option<i64> {
+        let own = Reading {
+            at: Instant::now(),
+            time: clock(),
+        };
+        let agreed = measure().filter(|_| own.continues_to(clock()));
+        let correction_ms = agreed.unwrap_or_else(|| self.correction_ms(own.time));
+        *self.comparison.lock() = Some(Comparison { own, correction_ms });
+        self.is_agreed.store(agreed.is_some(), Ordering::Relaxed);
+        agreed
     }
 }
 
@@ -115,8 +147,16 @@ impl Reading {
     }
 
     fn continues_to(self, now: Timestamp) -> bool {
-        let difference_ms = now.as_millis().abs_diff(self.continued().as_millis());
-        difference_ms <= TOLERANCE_MS.unsigned_abs()
+        self.jump_ms(now) == 0
+    }
+
+    /// How far `now` is ahead of the continued time, or 0 within the tolerance.
+    fn jump_ms(self, now: Timestamp) -> i64 {
+        let ahead_ms = now.as_millis().saturating_sub(self.continued().as_millis());
+        match ahead_ms.unsigned_abs() <= TOLERANCE_MS.unsigned_abs() {
+            true => 0,
+            false => ahead_ms,
+        }
     }
 }
 
@@ -143,13 +183,57 @@ pub(crate) fn agree(node_count: usize, others: &[i64]) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+
+    fn compare(time: &AgreedTime, own_ms: i64, correction_ms: Option<i64>) {
+        time.compare(|| Timestamp::from_millis(own_ms), || correction_ms);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_jump_of_the_own_clock_counts_only_with_a_majority() {
+        for jump in [DAYS, -DAYS] {
+            let time = AgreedTime::default();
+            let now = |own_ms| time.correct(Timestamp::from_millis(own_ms)).as_millis();
+            compare(&time, 0, Some(0));
+            assert_eq!(now(jump), 0, "before the next comparison");
+            compare(&time, jump, None);
+            tokio::time::advance(Duration::from_secs(60)).await;
+            assert_eq!(now(jump + 60_000), 60_000, "without a majority");
+            compare(&time, jump + 60_000, Some(-jump));
+            assert_eq!(now(60_000), 60_000, "the clock is set right again");
+            compare(&time, jump, Some(0));
+            assert_eq!(now(jump), jump, "the others have jumped, too");
+        }
+    }
+
+    #[test]
+    fn a_doubtful_lead_does_not_count() {
+        let time = AgreedTime::default();
+        time.set_doubt(60_000);
+        assert_eq!(
+            time.at_least(Timestamp::from_millis(DAYS)).as_millis(),
+            DAYS - 60_000
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_comparison_during_a_jump_is_ignored() {
+        let (time, own) = (AgreedTime::default(), Cell::new(Timestamp::from_millis(0)));
+        let measure = || {
+            own.set(Timestamp::from_millis(DAYS));
+            Some(-DAYS)
+        };
+        assert_eq!(time.compare(|| own.get(), measure), None);
+        assert_eq!(time.correct(own.get()).as_millis(), 0);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_jump_is_noticed_before_the_next_comparison() {
         let [before, after] = [0, 3_600_000].map(Timestamp::from_millis);
         let time = AgreedTime::default();
-        time.set(Some(0));
+        compare(&time, 0, Some(0));
         time.observe(before);
         assert!(!time.has_just_jumped(before) && time.has_just_jumped(after));
         time.observe(after);
@@ -162,7 +246,7 @@ mod tests {
     async fn a_jump_into_the_future_counts_only_if_it_is_not_corrected() {
         let [before, after] = [0, DAYS].map(Timestamp::from_millis);
         let time = AgreedTime::default();
-        time.set(Some(0));
+        compare(&time, 0, Some(0));
         time.observe(before);
         assert_eq!(time.at_least(after), before);
         time.observe(after);
@@ -205,12 +289,12 @@ mod tests {
             time.is_steady()
         };
         assert!(!observe(STEADY_MIN, 0).await, "nobody agrees");
-        time.set(Some(0));
+        compare(&time, 0, Some(0));
         assert!(!observe(Duration::ZERO, 0).await);
         assert!(observe(STEADY_MIN, 20).await);
         assert!(!observe(Duration::ZERO, DAYS).await, "it has jumped");
         assert!(observe(STEADY_MIN, DAYS).await);
-        time.set(None);
+        compare(&time, 0, None);
         assert!(!observe(Duration::ZERO, DAYS).await);
     }
 

@@ -1,0 +1,4 @@
+//! The clock of this machine, and the time of the cluster.
+
+pub(crate) mod agreed;
+pub(crate) mod clock;
