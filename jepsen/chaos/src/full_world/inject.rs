@@ -336,31 +336,36 @@ impl Site {
             loser.name(),
             last.name()
         );
-        if !self.wait_for_takeover(last).await? {
-            let breach = format!("{what}, and {TAKEOVER_TIMEOUT:?} later others do not lead yet");
+        if let Err(reason) = self.wait_for_takeover(last).await {
+            let breach = format!(
+                "{what}, and {TAKEOVER_TIMEOUT:?} later others do not lead yet: {reason:#}"
+            );
             self.breaches.push(breach);
         }
         Ok((vec![last], what))
     }
 
-    /// Waits until other nodes lead all partitions. Returns false if that takes too long.
-    async fn wait_for_takeover(&self, paused: NodeId) -> anyhow::Result<bool> {
+    /// Waits until other nodes lead all partitions. The error has the last observation.
+    async fn wait_for_takeover(&self, paused: NodeId) -> anyhow::Result<()> {
         let admin = admin(&addresses(self)?.client)?;
         let is_led = |partition: &PartitionDescription| {
             let leader = partition.leader.as_ref();
             leader.is_some_and(|leader| leader.node.get() != paused.get())
         };
         let deadline = Instant::now() + TAKEOVER_TIMEOUT;
-        while Instant::now() < deadline {
-            // The cluster may not respond yet.
-            if let Ok(cluster) = admin.describe_cluster().await
-                && cluster.partitions.iter().all(is_led)
-            {
-                return Ok(true);
+        loop {
+            let reason = match admin.describe_cluster().await {
+                Ok(cluster) => match cluster.partitions.iter().find(|one| !is_led(one)) {
+                    Some(one) => format!("{}/{} has no new leader", one.topic, one.index),
+                    None => return Ok(()),
+                },
+                Err(error) => format!("the cluster cannot be described: {error}"),
+            };
+            if Instant::now() >= deadline {
+                bail!(reason);
             }
             sleep(POLL_INTERVAL).await;
         }
-        Ok(false)
     }
 
     /// Removes a node with its disk. The replacement starts when the fault ends.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flotilla_checker::history::{Action, ClientKind, Nanos};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 pub use schedule::{Schedule, ScheduleOptions, Step};
@@ -20,6 +20,7 @@ use crate::world::World;
 /// Interval between the steps of the operator, and between attempts to begin a postponed fault.
 const BEAT: Duration = Duration::from_millis(250);
 /// Time after the end of the schedule in which postponed faults may still begin. After that they are dropped.
+/// The first fault of a kind gets half of the length in addition, because a run without it is inconclusive.
 const OVERTIME: Duration = Duration::from_secs(60);
 /// Maximum number of attempts to begin a fault. An attempt can fail, for example, if there is no leader.
 const TRIES_MAX: u32 = 3;
@@ -48,6 +49,8 @@ pub struct Nemesis<'a, W> {
     spans: Vec<FaultSpan>,
     /// Faults that could not be begun or ended, one line each.
     troubles: Vec<String>,
+    /// When the operator takes its next step.
+    attend_at: Instant,
 }
 
 /// The begin or the end of a fault.
@@ -60,13 +63,17 @@ enum Move {
     },
 }
 
-/// Sort key of the moves: first by time. At the same time, faults end before others begin, and postponed faults begin
-/// in the order of the schedule.
-fn sort_key(at: Duration, next: &Move) -> (Duration, Duration) {
+/// Sort key of the moves: first by time. At the same time, faults end before others begin. Of the postponed faults, the
+/// kinds that are not in `spans` begin first, and otherwise in the order of the schedule.
+fn sort_key(at: Duration, next: &Move, spans: &[FaultSpan]) -> (Duration, bool, Duration) {
     match next {
-        Move::Begin(step, _) => (at, step.begins),
-        Move::End { .. } => (at, Duration::ZERO),
+        Move::Begin(step, _) => (at, is_repetition(step, spans), step.begins),
+        Move::End { .. } => (at, false, Duration::ZERO),
     }
+}
+
+fn is_repetition(step: &Step, spans: &[FaultSpan]) -> bool {
+    spans.iter().any(|span| span.kind == step.fault.kind())
 }
 
 /// The next time at which postponed faults are tried again. It is the same for all of them, so that [`sort_key`] decides
@@ -83,19 +90,19 @@ impl<'a, W: World> Nemesis<'a, W> {
             log: recorder.process(ClientKind::Harness),
             spans: Vec::new(),
             troubles: Vec::new(),
+            attend_at: Instant::now(),
         }
     }
 
-    /// Executes the schedule. Each fault begins and ends at its time, or as soon as the world admits it. Of several
-    /// postponed faults the one that is scheduled first begins first, so that no kind of fault is postponed forever.
+    /// Executes the schedule. Each fault begins and ends at its time, or as soon as the world admits it.
     pub async fn run(&mut self, schedule: &Schedule, length: Duration, stop: &CancellationToken) {
         let start = Instant::now();
         let begins = schedule.steps.iter().cloned();
         let mut moves: Vec<(Duration, Move)> = begins
             .map(|step| (step.begins, Move::Begin(step, 0)))
             .collect();
-        while let Some(next) =
-            (0..moves.len()).min_by_key(|index| sort_key(moves[*index].0, &moves[*index].1))
+        while let Some(next) = (0..moves.len())
+            .min_by_key(|index| sort_key(moves[*index].0, &moves[*index].1, &self.spans))
         {
             let (at, next) = moves.remove(next);
             if self.attend_until(start + at, stop).await.is_none() {
@@ -103,7 +110,7 @@ impl<'a, W: World> Nemesis<'a, W> {
             }
             let now = start.elapsed();
             match next {
-                Move::Begin(step, _) if now > length + OVERTIME => {
+                Move::Begin(step, _) if now > self.latest_begin(&step, length) => {
                     let kind = step.fault.kind();
                     self.troubles.push(format!("{kind} was put off to the end"));
                 }
@@ -130,25 +137,40 @@ impl<'a, W: World> Nemesis<'a, W> {
         self.attend_until(start + length, stop).await;
     }
 
+    fn latest_begin(&self, step: &Step, length: Duration) -> Duration {
+        match is_repetition(step, &self.spans) {
+            true => length + OVERTIME,
+            false => length + OVERTIME + length / 2,
+        }
+    }
+
     /// Performs the steps of the operator until this time. Returns `None` if the run is stopped earlier.
     async fn attend_until(&mut self, until: Instant, stop: &CancellationToken) -> Option<()> {
         loop {
-            if let Err(error) = self.world.attend().await {
-                let trouble = format!("the cluster could not be attended to: {error:#}");
-                if !self.troubles.contains(&trouble) {
-                    self.troubles.push(trouble);
-                }
+            // Without a majority, a step takes seconds. One for each postponed fault would prolong the active ones by minutes.
+            if self.attend_at <= Instant::now() {
+                self.attend().await;
             }
-            self.set_addresses();
             if until <= Instant::now() {
                 return Some(());
             }
             tokio::select! {
                 () = stop.cancelled() => return None,
                 () = sleep_until(until) => {}
-                () = sleep(BEAT) => {}
+                () = sleep_until(self.attend_at) => {}
             }
         }
+    }
+
+    async fn attend(&mut self) {
+        if let Err(error) = self.world.attend().await {
+            let trouble = format!("the cluster could not be attended to: {error:#}");
+            if !self.troubles.contains(&trouble) {
+                self.troubles.push(trouble);
+            }
+        }
+        self.set_addresses();
+        self.attend_at = Instant::now() + BEAT;
     }
 
     fn set_addresses(&self) {
@@ -311,16 +333,24 @@ mod tests {
         let moves = [put_off(8, 9_010), put_off(3, 9_020), put_off(5, 9_030)];
         let (at, next) = moves
             .iter()
-            .min_by_key(|(at, next)| sort_key(*at, next))
+            .min_by_key(|(at, next)| sort_key(*at, next, &[]))
             .unwrap();
         assert_eq!(
-            sort_key(*at, next),
-            (Duration::from_millis(9_250), Duration::from_secs(3))
+            sort_key(*at, next, &[]),
+            (Duration::from_millis(9_250), false, Duration::from_secs(3))
         );
     }
 
     /// Runs a schedule with one fault, from second 1 to second 2.
     async fn run_one_fault(refusals: u32, failures: u32) -> (Vec<FaultSpan>, Vec<String>, u32) {
+        run_faults(vec![step(1)], refusals, failures).await
+    }
+
+    async fn run_faults(
+        steps: Vec<Step>,
+        refusals: u32,
+        failures: u32,
+    ) -> (Vec<FaultSpan>, Vec<String>, u32) {
         let world = RefusingWorld {
             refusals: refusals.into(),
             failures: failures.into(),
@@ -336,9 +366,7 @@ mod tests {
             rate: 1,
             stop: stop.clone(),
         });
-        let schedule = Schedule {
-            steps: vec![step(1)],
-        };
+        let schedule = Schedule { steps };
         let mut nemesis = Nemesis::new(&world, &context, &recorder);
         let length = Duration::from_secs(3);
         nemesis.run(&schedule, length, &stop).await;
@@ -352,6 +380,18 @@ mod tests {
         assert_eq!((spans.len(), troubles.len()), (1, 0));
         assert!(spans[0].ended_at.is_some());
         assert!(attended > 50, "{attended}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn postponed_faults_share_the_steps_of_the_operator_and_new_kinds_go_first() {
+        let mut steps = vec![step(1); 20];
+        steps[19].fault = Fault::MinorityLeader;
+        let (spans, _, attended) = run_faults(steps, 20 * 4, 0).await;
+        assert_eq!(
+            (spans.len(), spans[1].kind),
+            (20, FaultKind::MinorityLeader)
+        );
+        assert!(attended < 20, "{attended}");
     }
 
     #[tokio::test(start_paused = true)]
