@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 
-use super::operator::{NodeRepair, Way, admin};
+use super::operator::{NodeRepair, Way, patient_admin};
 use super::site::{Site, names};
 use super::{READY_TIMEOUT, addresses, lost_disks, lost_zone, other_cluster};
 use crate::fault::Fault;
@@ -347,7 +347,7 @@ impl Site {
 
     /// Waits until other nodes lead all partitions. The error has the last observation.
     async fn wait_for_takeover(&self, paused: NodeId) -> anyhow::Result<()> {
-        let admin = admin(&addresses(self)?.client)?;
+        let admin = patient_admin(&addresses(self)?.client)?;
         let is_led = |partition: &PartitionDescription| {
             let leader = partition.leader.as_ref();
             leader.is_some_and(|leader| leader.node.get() != paused.get())

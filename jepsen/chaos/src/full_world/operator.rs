@@ -22,9 +22,10 @@ use crate::exit_log::{last_errors, names_damage};
 use crate::fault::{Fault, REPLICAS};
 use crate::stop_check::require_redundancy;
 
-/// Timeout of a call, and of one attempt.
-const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout of one attempt. A call has time for two.
 const TRY_TIMEOUT: Duration = Duration::from_secs(1);
+/// A node that describes the cluster waits 2 seconds for a paused one.
+const PATIENT_TRY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum lag, in log entries, at which a replica counts as complete while there is load.
 const LAG_ENTRIES_MAX: u64 = 512;
 /// Exit codes of a server that cannot start or must not continue, and has logged the reason.
@@ -417,9 +418,18 @@ async fn forget(admin: &Admin, node: NodeId) -> Result<(), ClientError> {
 }
 
 pub(super) fn admin(addresses: &[String]) -> anyhow::Result<Admin> {
+    admin_with(addresses, TRY_TIMEOUT)
+}
+
+/// For a cluster with a paused node.
+pub(super) fn patient_admin(addresses: &[String]) -> anyhow::Result<Admin> {
+    admin_with(addresses, PATIENT_TRY_TIMEOUT)
+}
+
+fn admin_with(addresses: &[String], attempt_timeout: Duration) -> anyhow::Result<Admin> {
     let config = ClientConfig {
-        deadline: CALL_TIMEOUT,
-        attempt_timeout: TRY_TIMEOUT,
+        deadline: 2 * attempt_timeout,
+        attempt_timeout,
         ..ClientConfig::new(addresses.iter().cloned())
     };
     Ok(Client::unconnected(config)?.admin())
