@@ -115,12 +115,14 @@ impl Space {
 }
 
 impl Meter {
-    const fn new(reserve_bytes: u64, free_bytes: u64) -> Self {
-        Self {
+    fn new(reserve_bytes: u64, free_bytes: u64) -> Self {
+        let meter = Self {
             reserve_bytes,
             free_bytes: AtomicU64::new(free_bytes),
-            accepts_writes: AtomicBool::new(free_bytes >= reserve_bytes),
-        }
+            accepts_writes: AtomicBool::new(true),
+        };
+        meter.observe(free_bytes);
+        meter
     }
 
     fn accepts_writes(&self) -> bool {
