@@ -154,7 +154,8 @@ impl Image {
 
     pub(super) fn empty(&self) -> Result<(), DiskError> {
         let path = self.mount_point.join(FILLER);
-        match fs::remove_file(&path) {
+        // A power failure must not bring the filler back.
+        match fs::remove_file(&path).and_then(|()| File::open(&self.mount_point)?.sync_all()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(in_file(&path)(error)),
             _ => Ok(()),
         }
