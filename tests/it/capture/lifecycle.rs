@@ -168,8 +168,11 @@ async fn change_offsets(worker: &Worker, session: &Session) {
     phase("a later offset skips a change");
     assert_eq!(worker.send("PUT", "/connectors/shop/stop").status, 204);
     let present = worker.get(OFFSETS);
-    let stopped = worker.get("/connectors/shop/status");
-    assert_eq!(stopped["connector"]["state"], "STOPPED");
+    let stopped = until("the status follows", TIMEOUT, async || {
+        let status = worker.get("/connectors/shop/status");
+        (status["connector"]["state"] == "STOPPED").then_some(status)
+    })
+    .await;
     assert_eq!(stopped["tasks"], json!([]));
     let same = worker.send_json("PATCH", OFFSETS, &present);
     assert_eq!(same.status, 200, "{}", same.body);
