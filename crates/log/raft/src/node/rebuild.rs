@@ -243,6 +243,10 @@ impl RaftNode {
             return Progress::Moves;
         }
         let emptied = async {
+            // A lost replica has no stored stage, and is only recognized until its exclusion is stored.
+            if !matches!(self.stored_stage(spec.id).await, Ok(Some(_))) {
+                self.store_stage(spec.id, Some(Stage::Parked)).await?;
+            }
             self.empty(spec.id, excluded_by).await?;
             self.store_stage(spec.id, Some(Stage::Rebuilding)).await
         };
