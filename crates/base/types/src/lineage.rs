@@ -104,6 +104,12 @@ impl Lineage {
         }
     }
 
+    /// The history that the current process would have on a new directory.
+    #[must_use]
+    pub fn forgotten(&self) -> Self {
+        Self::first(self.current().mark())
+    }
+
     /// Removes the starts before the current one, which is now registered.
     #[must_use]
     pub fn registered(&self) -> Self {

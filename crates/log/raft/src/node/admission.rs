@@ -110,9 +110,18 @@ impl RaftNode {
     ) -> BoxFuture<'a, Result<(), OpenGroupError>> {
         Box::pin(async move {
             let id = RaftGroupId::METADATA;
-            let is_new = self.is_empty(id) && self.stored_groups().is_empty();
-            if is_new || Defect::OldCopyTrusted.is_planted() {
+            let failed = |error: io::Error| OpenGroupError::Recovery {
+                group: id,
+                reason: error.to_string(),
+            };
+            if Defect::OldCopyTrusted.is_planted() {
                 return Ok(());
+            }
+            if self.is_empty(id) && self.stored_groups().is_empty() {
+                // The start during which the copy was taken may have registered and acknowledged entries later. Without
+                // that start, the cluster treats the copy like an empty disk.
+                let lineage = self.lineage().forgotten();
+                return self.store_lineage(lineage).await.map_err(failed);
             }
             let (cell, _) = self.recall_cluster().await?;
             self.credentials.affiliation.await_admission();
@@ -122,11 +131,7 @@ impl RaftNode {
                 self.set_peer(*peer, address, None);
             }
             let excluded_by = self.leave_metadata(seeds).await;
-            let emptied = self.empty_metadata(excluded_by).await;
-            emptied.map_err(|error| OpenGroupError::Recovery {
-                group: id,
-                reason: error.to_string(),
-            })
+            self.empty_metadata(excluded_by).await.map_err(failed)
         })
     }
 
