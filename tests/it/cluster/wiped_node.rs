@@ -205,6 +205,45 @@ async fn old_copy_is_refused_until_it_is_declared() {
     assert_serves_without_first(&mut cluster, &topic, history).await;
 }
 
+/// Goal: a declared copy that has the registered start, but no data yet, does not pass for a node that has never voted.
+#[tokio::test(flavor = "multi_thread")]
+async fn declared_copy_from_before_the_first_record_is_rebuilt() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.kill_all();
+    for node in [FIRST, FORGETFUL, THIRD] {
+        cluster.node_mut(node).wipe();
+    }
+
+    phase("the copy is taken while the node waits for the others");
+    let node = cluster.node_mut(FORGETFUL);
+    let waits = |log: String| log.matches("a majority of cluster.nodes").count();
+    let before = waits(node.log());
+    node.start();
+    until("the node waits", TIMEOUT, async || {
+        (waits(node.log()) > before).then_some(())
+    })
+    .await;
+    let copies = TempDir::new().unwrap();
+    node.pause();
+    copy_directory(&node.data_dir(), copies.path());
+    node.resume();
+    cluster.start_all().await;
+    let topic = name("orders");
+    create(&cluster.client().await, &topic, 3, 3).await;
+    let history = write_some(&cluster, &topic).await;
+
+    phase("the copy is put back");
+    let node = cluster.node_mut(FORGETFUL);
+    node.wipe();
+    copy_directory(copies.path(), &node.data_dir());
+    fs::write(node.data_dir().join("restored.signal"), "").unwrap();
+    node.start();
+    node.wait_for_log("rebuilding it from the other nodes")
+        .await;
+    wait_until_rebuilt(&cluster).await;
+    assert_serves_without_first(&mut cluster, &topic, history).await;
+}
+
 /// Goal: an empty directory with the ID of a running node does not take its place.
 #[tokio::test(flavor = "multi_thread")]
 async fn second_process_with_the_id_of_a_running_node_is_refused() {
