@@ -231,12 +231,12 @@ test-checkout: ## Test that .ci/run compiles all changed files, although it reus
 
 .PHONY: test
 test: dev ## Run all tests
-	@.ci/deps libfaketime postgresql
+	@.ci/deps curl libfaketime postgresql
 	@{ .ci/timed "tests" $(TEST) --no-fail-fast --tests && .ci/timed "tests in the documentation" $(TEST) --doc; } | .ci/test-summary
 
 .PHONY: test-one
 test-one: dev ## Run the integration tests whose path contains NAME (NAME=push::delivery)
-	@.ci/deps libfaketime postgresql
+	@.ci/deps curl libfaketime postgresql
 	@$(INTEGRATION) $(or $(NAME),$(error name a test: make test-one NAME=push::delivery))
 
 .PHONY: build-tests
