@@ -44,21 +44,37 @@ pub async fn connect_tcp(
     let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
     let found = timeout_at(end, lookup_host(address)).await;
     let found: Vec<_> = found.map_err(|_| timed_out())??.collect();
-    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+    let (mut failure, mut unusable) = (None, None);
     for (tried, found_address) in found.iter().enumerate() {
         let left = end.saturating_duration_since(Instant::now());
         let share = left / u32::try_from(found.len() - tried).unwrap_or(u32::MAX);
-        let connecting = source.socket_to(*found_address)?.connect(*found_address);
+        let connecting = match source.socket_to(*found_address) {
+            Ok(socket) => socket.connect(*found_address),
+            Err(error) => {
+                unusable = Some(error);
+                continue;
+            }
+        };
         match timeout_at(Instant::now() + share, connecting).await {
             Ok(Ok(stream)) => {
                 stream.set_nodelay(true)?;
                 return Ok(stream);
             }
-            Ok(Err(error)) => failure = error,
-            Err(_) => failure = timed_out(),
+            Ok(Err(error)) if is_unusable_here(&error) => unusable = Some(error),
+            Ok(Err(error)) => failure = Some(error),
+            Err(_) => failure = Some(timed_out()),
         }
     }
-    Err(failure)
+    let no_address = || io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+    Err(failure.or(unusable).unwrap_or_else(no_address))
+}
+
+/// Such an error says nothing about the host. A machine without IPv6 gets it for every IPv6 address.
+fn is_unusable_here(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::AddrNotAvailable | io::ErrorKind::NetworkUnreachable
+    )
 }
 
 #[cfg(test)]
