@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use super::rebuild::Stage;
 use super::replacement::Replacement;
-use super::{OpenGroupError, RaftNode};
+use super::{OpenGroupError, RaftNode, recovered};
 use crate::blocking::blocking;
 use crate::group::RemovalProgress;
 use crate::log_store::{completion, wait};
@@ -110,10 +110,6 @@ impl RaftNode {
     ) -> BoxFuture<'a, Result<(), OpenGroupError>> {
         Box::pin(async move {
             let id = RaftGroupId::METADATA;
-            let failed = |error: io::Error| OpenGroupError::Recovery {
-                group: id,
-                reason: error.to_string(),
-            };
             if Defect::OldCopyTrusted.is_planted() {
                 return Ok(());
             }
@@ -121,7 +117,7 @@ impl RaftNode {
                 // The start during which the copy was taken may have registered and acknowledged entries later. Without
                 // that start, the cluster treats the copy like an empty disk.
                 let lineage = self.lineage().forgotten();
-                return self.store_lineage(lineage).await.map_err(failed);
+                return recovered(id, Ok(self.store_lineage(lineage).await));
             }
             let (cell, _) = self.recall_cluster().await?;
             self.credentials.affiliation.await_admission();
@@ -131,7 +127,7 @@ impl RaftNode {
                 self.set_peer(*peer, address, None);
             }
             let excluded_by = self.leave_metadata(seeds).await;
-            self.empty_metadata(excluded_by).await.map_err(failed)
+            recovered(id, Ok(self.empty_metadata(excluded_by).await))
         })
     }
 
