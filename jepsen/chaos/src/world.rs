@@ -44,6 +44,11 @@ pub trait World: Send + Sync {
         Workload::known().collect()
     }
 
+    /// Whether a node still runs an earlier release.
+    fn is_upgrading(&self) -> impl Future<Output = bool> + Send {
+        async { false }
+    }
+
     /// Whether the fault may begin now. A fault that would exceed the guarantees of the cluster is postponed.
     fn admits(&self, _fault: &Fault) -> impl Future<Output = bool> + Send {
         async { true }

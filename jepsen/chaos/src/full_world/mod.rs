@@ -249,6 +249,10 @@ impl World for FullWorld {
         self.kinds.clone()
     }
 
+    async fn is_upgrading(&self) -> bool {
+        self.site.lock().await.is_upgrading()
+    }
+
     async fn admits(&self, fault: &Fault) -> bool {
         let mut site = self.site.lock().await;
         rules::admits(fault.kind(), &site.situation())
@@ -353,7 +357,7 @@ impl World for FullWorld {
         let mut site = self.site.lock().await;
         let mut reported = site.cluster.panics();
         reported.extend(site.breaches.clone());
-        if !site.upgrade.as_ref().is_none_or(Upgrade::is_complete) {
+        if site.is_upgrading() {
             reported.push("the upgrade is not complete".to_owned());
         }
         for id in site.cluster.ids() {

@@ -84,6 +84,10 @@ impl Site {
         }
     }
 
+    pub(super) fn is_upgrading(&self) -> bool {
+        !self.upgrade.as_ref().is_none_or(Upgrade::is_complete)
+    }
+
     pub(super) fn at(&self, seat: usize) -> anyhow::Result<NodeId> {
         self.seats
             .get(seat)

@@ -202,7 +202,11 @@ impl<'a, W: World> Nemesis<'a, W> {
         let kind = step.fault.kind();
         let begun_at = self.log.now();
         let mut rng = StdRng::seed_from_u64(step.seed);
+        let was_upgrading = self.world.is_upgrading().await;
         let begun = Box::pin(self.world.begin(&step.fault, &mut rng)).await;
+        if was_upgrading && !self.world.is_upgrading().await {
+            self.log.event(Action::Upgraded);
+        }
         let note = begun.map_err(|error| format!("{kind} did not begin: {error:#}"))?;
         let name = kind.event_name().to_owned();
         self.log.event(Action::Fault { name });

@@ -68,6 +68,8 @@ pub enum Action {
     },
     /// Event: all faults have ended.
     Healed,
+    /// Event: the last node of an earlier release has been upgraded.
+    Upgraded,
 }
 
 impl Action {
@@ -105,7 +107,8 @@ impl Action {
             | Self::Compacted { .. }
             | Self::Crash
             | Self::Fault { .. }
-            | Self::Healed => return None,
+            | Self::Healed
+            | Self::Upgraded => return None,
         };
         Some(outcome)
     }

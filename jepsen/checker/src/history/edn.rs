@@ -181,6 +181,7 @@ impl<'a> Export<'a> {
             }
             Action::Fault { name } => ("fault", format!("{name:?}"), End::Nemesis),
             Action::Healed => ("heal", "nil".to_owned(), End::Nemesis),
+            Action::Upgraded => ("upgrade", "nil".to_owned(), End::Nemesis),
             _ => return None,
         };
         let is_final = matches!(operation.action, Action::FinalRead(_));

@@ -12,8 +12,8 @@ use super::scenario::{
 use super::schedules::BROKEN_SCHEDULES;
 use super::transactions::BROKEN_TRANSACTIONS;
 use crate::history::{
-    Action, Assign, AssignedBy, ClientKind, CreateTopic, Fetch, Fetched, Nanos, Offset, Produce,
-    Produced, RecordHash, StoredLog, TailRead,
+    Action, Assign, AssignedBy, CreateTopic, Fetch, Fetched, Nanos, Offset, Produce, Produced,
+    RecordHash, StoredLog, TailRead,
 };
 use crate::{Contract, Demand, Loss, Property, Report, Verdict, judge};
 
@@ -247,18 +247,14 @@ const BROKEN_ORDERS: &[Case] = &[
     (
         "a record that overtakes the retry of a refused one",
         &["send-order"],
+        Scenario::overtaken,
+    ),
+    (
+        "a record that overtakes another one after an upgrade",
+        &["send-order"],
         |scenario| {
-            let kind = ClientKind::Pipelined;
-            scenario.next(1, send((1, 0)), |draft, end| {
-                draft.through(kind).failed(end, "refused")
-            });
-            scenario.next(1, send((1, 1)), |draft, end| {
-                draft.through(kind).ok(end, at(0))
-            });
-            scenario.next(1, send((1, 0)), |draft, end| {
-                draft.through(kind).ok(end, at(1))
-            });
-            scenario.fetched(READER, 0, &[(1, 1), (1, 0)]);
+            scenario.event(0, Action::Upgraded);
+            scenario.overtaken();
         },
     ),
     ("an answer with a hole", &["int-poll-skip"], |scenario| {

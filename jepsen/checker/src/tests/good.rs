@@ -31,6 +31,10 @@ fn unusual_logs_are_valid() {
 
 const ODD_LOGS: &[Case] = &[
     ("nothing happened", |_| {}),
+    ("a record that overtakes before an upgrade", |scenario| {
+        scenario.overtaken();
+        scenario.event(0, Action::Upgraded);
+    }),
     ("an unknown send that was stored", |scenario| {
         scenario.sent((1, 0), 0);
         scenario.send_unknown((1, 1));

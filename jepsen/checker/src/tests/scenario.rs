@@ -6,11 +6,12 @@ use std::ops::Range;
 
 use crate::History;
 use crate::history::{
-    Action, Assign, AssignedBy, CommittedOffsetRead, CreateTopic, DeleteTopic, Draft, FencingToken,
-    Fetch, Fetched, FinalRead, Generation, GroupAssigned, GroupRevoked, JobAcquire, JobAcquired,
-    JobGuard, ListTopics, Nanos, NodeNumber, Offset, OffsetCommit, Operation, Place, ProcessNumber,
-    ProcessedRange, Produce, Produced, ProducerEpoch, ProducerId, ProducerStamp, RecordHash,
-    RecordValue, Request, Seek, SeenRecord, Sequence, StoredLog, TailRead, TopicPartition,
+    Action, Assign, AssignedBy, ClientKind, CommittedOffsetRead, CreateTopic, DeleteTopic, Draft,
+    FencingToken, Fetch, Fetched, FinalRead, Generation, GroupAssigned, GroupRevoked, JobAcquire,
+    JobAcquired, JobGuard, ListTopics, Nanos, NodeNumber, Offset, OffsetCommit, Operation, Place,
+    ProcessNumber, ProcessedRange, Produce, Produced, ProducerEpoch, ProducerId, ProducerStamp,
+    RecordHash, RecordValue, Request, Seek, SeenRecord, Sequence, StoredLog, TailRead,
+    TopicPartition,
 };
 
 /// Process and counter.
@@ -127,6 +128,21 @@ impl Scenario {
 
     pub(crate) fn send_unknown(&mut self, of: Value) {
         self.next(of.0, send(of), |draft, end| draft.unknown(end, "timeout"));
+    }
+
+    /// A pipelined producer sends two records. The second is stored before the retry of the first, which was refused.
+    pub(crate) fn overtaken(&mut self) {
+        let kind = ClientKind::Pipelined;
+        self.next(1, send((1, 0)), |draft, end| {
+            draft.through(kind).failed(end, "refused")
+        });
+        self.next(1, send((1, 1)), |draft, end| {
+            draft.through(kind).ok(end, at(0))
+        });
+        self.next(1, send((1, 0)), |draft, end| {
+            draft.through(kind).ok(end, at(1))
+        });
+        self.fetched(READER, 0, &[(1, 1), (1, 0)]);
     }
 
     pub(crate) fn sent_stamped(&mut self, of: Value, stamp: ProducerStamp, produced: Produced) {

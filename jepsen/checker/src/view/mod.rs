@@ -98,8 +98,13 @@ impl<'a> View<'a> {
 
     /// Time at which the last faults ended.
     pub(crate) fn healed_at(&self) -> Option<Nanos> {
+        self.last_time_of(&Action::Healed)
+    }
+
+    /// Time at which this event last occurred.
+    pub(crate) fn last_time_of(&self, event: &Action) -> Option<Nanos> {
         self.in_time()
-            .filter(|(_, operation)| operation.action == Action::Healed)
+            .filter(|(_, operation)| operation.action == *event)
             .map(|(_, operation)| operation.invoked_at)
             .last()
     }

@@ -3,9 +3,11 @@
 //!
 //! Source: "Order without idempotence" in Flotilla's guarantees. `nonmonotonic-send` leaves out records with several
 //! attempts. They count here, because the producer sends a record again only after a definite error, and before any new one.
+//!
+//! Nodes of 0.1.0 do not give this guarantee. In a run with an upgrade, it begins when the last of them is gone.
 
 use crate::check::Checker;
-use crate::history::ClientKind;
+use crate::history::{Action, ClientKind};
 use crate::report::{Findings, Property};
 use crate::view::{Attempt, View};
 
@@ -13,11 +15,13 @@ pub(crate) struct SendOrder;
 
 impl Checker for SendOrder {
     fn check(&self, view: &View<'_>, findings: &mut Findings) {
-        let is_pipelined = |attempt: &&Attempt<'_>| {
+        let upgraded_at = view.last_time_of(&Action::Upgraded);
+        let must_keep_order = |attempt: &&Attempt<'_>| {
             view.operations[attempt.operation].client == ClientKind::Pipelined
+                && upgraded_at.is_none_or(|at| at <= attempt.invoked_at)
         };
         for partition in &view.partitions {
-            let attempts = partition.attempts.iter().filter(is_pipelined);
+            let attempts = partition.attempts.iter().filter(must_keep_order);
             let mut stored: Vec<_> = attempts
                 .filter_map(|one| Some((one.value, one.fate.responded()?.1, one.operation)))
                 .collect();
