@@ -321,7 +321,7 @@ async fn cluster_works_if_a_round_trip_exceeds_the_heartbeat_interval() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn message_ids_outlast_a_jump_of_the_leaders_clock() {
+async fn message_ids_and_timestamps_outlast_a_jump_of_the_leaders_clock() {
     if let Err(reason) = Clocks::can_be_set() {
         println!("skipped: {reason}");
         return;
@@ -351,4 +351,13 @@ async fn message_ids_outlast_a_jump_of_the_leaders_clock() {
         run(&cluster, "consume orders", "").await.lines().count(),
         30
     );
+
+    let published = ask(&http, &HttpRequest::post("/publish/orders", "{}")).await;
+    assert!(published.unwrap().status < 300);
+    let printed = run(&cluster, "consume orders --format %T\\n", "").await;
+    let mut timestamps_ms: Vec<i64> = printed.lines().map(|line| line.parse().unwrap()).collect();
+    timestamps_ms.sort_unstable();
+    assert_eq!(timestamps_ms.len(), 31);
+    let span_ms = timestamps_ms[30] - timestamps_ms[0];
+    assert!(span_ms < 1_800_000, "{timestamps_ms:?}");
 }

@@ -16,6 +16,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tower::util::BoxCloneSyncService;
 
+use super::client_clock;
+
 /// A placeholder for the address of the node. It is never resolved, because calls go to the broker directly.
 const THIS_NODE: &str = "this-node:1";
 /// Delay between attempts to connect to the broker.
@@ -74,6 +76,7 @@ pub(super) async fn connect(routes: Routes, stop: &CancellationToken) -> Option<
     let node = NodeChannel::local(BoxCloneSyncService::new(routes));
     let config = ClientConfig {
         routing: Routing::ThroughBootstrap,
+        clock: client_clock::now,
         ..ClientConfig::new([THIS_NODE])
     };
     loop {

@@ -10,6 +10,7 @@
 //! that is in use is an error before any data is changed. They accept connections only when the node can serve them.
 
 mod callers;
+mod client_clock;
 mod connections;
 mod data_directory;
 mod error;
@@ -272,6 +273,7 @@ async fn run_internal_clients(
     stop: CancellationToken,
 ) {
     let partitions = broker.watch_schedule();
+    client_clock::follow(&broker);
     let (for_interfaces, for_workers) = tokio::join!(
         callers::connect(broker.interface_routes(), &stop),
         callers::connect(broker.local_routes(), &stop),
