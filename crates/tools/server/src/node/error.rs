@@ -33,6 +33,12 @@ pub(crate) enum NodeError {
         #[source]
         source: OpenError,
     },
+    #[error("cannot read the data directory {}", directory.display())]
+    Read {
+        directory: PathBuf,
+        #[source]
+        source: io::Error,
+    },
     #[error("cannot write to the data directory {}", directory.display())]
     Adopt {
         directory: PathBuf,

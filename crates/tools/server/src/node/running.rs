@@ -12,7 +12,7 @@ use flotilla_broker::{
 };
 use flotilla_net::{Keyring, OutboundClient, Port, PortKind, Security, Source};
 use flotilla_otlp::Tracer;
-use flotilla_raft::{Metadata, RaftConfig, RaftNode, recovery};
+use flotilla_raft::{Metadata, RaftConfig, RaftNode};
 use flotilla_storage::{Storage, WritePressure};
 use flotilla_types::NodeId;
 use futures::{Stream, TryStreamExt};
@@ -26,7 +26,7 @@ use super::grpc_port::GrpcPort;
 use super::ports::ReservedPort;
 use super::restored_signal::RestoredSignal;
 use super::status::{Parts, Status};
-use super::survivors::{complete_recovery, peer_connector};
+use super::survivors::{complete_recovery, is_recovery_pending, peer_connector};
 use super::{connections, data_directory, peer_links};
 use crate::config::{ServerConfig, StopConfig};
 
@@ -67,7 +67,7 @@ impl RunningNode {
         status.starting("opening the data directory");
         let (storage, identity) = data_directory::open(config).await?;
         let mut stop = pin!(stop);
-        if recovery::is_pending(&storage).await? {
+        if is_recovery_pending(config, &storage).await? {
             status.starting("waiting for the other survivors of the recovery");
             peer_port = complete_recovery(config, &storage, peer_port, keyring, &mut stop).await?;
         }

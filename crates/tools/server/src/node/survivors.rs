@@ -4,7 +4,8 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use flotilla_net::{Keyring, PortKind};
-use flotilla_raft::{TcpConnector, recovery};
+use flotilla_raft::TcpConnector;
+use flotilla_raft::recovery::{self, RecoveryError};
 use flotilla_storage::Storage;
 use futures::StreamExt;
 use tokio::task::JoinSet;
@@ -28,6 +29,21 @@ pub(crate) fn peer_connector(
     keyring: Option<&Arc<Keyring>>,
 ) -> TcpConnector {
     TcpConnector::new(peer_source(config), keyring.cloned())
+}
+
+/// Every node asks this when it starts, so a directory that cannot be read is not reported as a failed recovery.
+pub(super) async fn is_recovery_pending(
+    config: &ServerConfig,
+    storage: &Storage,
+) -> Result<bool, NodeError> {
+    let pending = recovery::is_pending(storage).await;
+    pending.map_err(|error| match error {
+        RecoveryError::Storage(source) => NodeError::Read {
+            directory: config.storage.data_dir.clone(),
+            source,
+        },
+        other => other.into(),
+    })
 }
 
 /// Serves the other survivors on the peer port until the directory is recovered. Returns the port, reserved again.
