@@ -33,6 +33,11 @@ pub(crate) fn names_damage(said: &str) -> bool {
     REASONS.iter().any(|reason| said.contains(reason))
 }
 
+/// Whether the messages name the removal of the node from the cluster as the reason for the exit.
+pub(crate) fn names_removal(said: &str) -> bool {
+    said.contains("permanently removed from the cluster")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,7 +18,7 @@ use flotilla_client::{
 };
 
 use super::site::Site;
-use crate::exit_log::{last_errors, names_damage};
+use crate::exit_log::{last_errors, names_damage, names_removal};
 use crate::fault::{Fault, REPLICAS};
 use crate::stop_check::require_redundancy;
 
@@ -127,7 +127,7 @@ impl Site {
     /// cluster.
     pub(super) async fn attend(&mut self, addresses: &[String]) -> anyhow::Result<()> {
         self.toggle_clocks()?;
-        self.notice_ends()?;
+        self.notice_ends().await?;
         if self.repairs.is_empty() {
             return Ok(());
         }
@@ -191,14 +191,21 @@ impl Site {
     }
 
     /// Detects nodes that ended by themselves. A node with damaged files may end at any time, when it finds the
-    /// damage, and is then repaired. Any other exit is a breach, unless the disk of the node has failed.
-    fn notice_ends(&mut self) -> anyhow::Result<()> {
+    /// damage, and is then repaired. A node that is being replaced ends when it learns of its removal. Any other exit is
+    /// a breach, unless the disk of the node has failed.
+    async fn notice_ends(&mut self) -> anyhow::Result<()> {
         for id in self.cluster.ids() {
             let Status::Ended(status) = self.cluster.node_mut(id)?.status() else {
                 continue;
             };
             if self.tainted == Some(id) {
                 self.start_repair(id);
+                continue;
+            }
+            if let Some(substitute) = self.substitute_of_removed(id) {
+                let repair = self.retire_replaced(id, substitute).await?;
+                self.repairs.retain(|repair| repair.node != id);
+                self.repairs.push(repair);
                 continue;
             }
             let mut active = self.active.iter();
@@ -210,6 +217,30 @@ impl Site {
             }
         }
         Ok(())
+    }
+
+    /// The substitute of a node that was replaced while it was running, and has logged its removal. The operator does not
+    /// know yet that the replacement has begun if the response to its request was lost.
+    pub(super) fn substitute_of_removed(&self, id: NodeId) -> Option<NodeId> {
+        let repair = self.repairs.iter().find(|repair| repair.node == id)?;
+        let Stage::Joining(substitute, Way::ReplaceAlive) = repair.stage else {
+            return None;
+        };
+        let log = self.cluster.node(id).ok()?.log();
+        names_removal(&last_errors(&log)).then_some(substitute)
+    }
+
+    /// Discards a node that was replaced while it was running. The others no longer communicate with it, so its data
+    /// becomes stale.
+    async fn retire_replaced(
+        &mut self,
+        id: NodeId,
+        substitute: NodeId,
+    ) -> anyhow::Result<NodeRepair> {
+        self.cluster.retire(id).await?;
+        self.succeed(id, substitute);
+        let stage = Stage::Moving(substitute, Way::Replace);
+        Ok(NodeRepair::new(id, true, stage))
     }
 
     /// Stops a node gracefully. A failure exit status is a breach.
@@ -248,11 +279,7 @@ impl Site {
                 }
                 request_replacement(admin, repair.node, substitute, way).await?;
                 if way == Way::ReplaceAlive {
-                    // The other nodes no longer communicate with the replaced node, so its data becomes stale.
-                    self.cluster.retire(repair.node).await?;
-                    self.succeed(repair.node, substitute);
-                    let gone = NodeRepair::new(repair.node, true, repair.stage);
-                    return Ok(gone.at(Stage::Moving(substitute, Way::Replace)));
+                    return Ok(Some(self.retire_replaced(repair.node, substitute).await?));
                 }
                 Ok(repair.at(Stage::Moving(substitute, way)))
             }

@@ -31,9 +31,10 @@ pub(super) async fn wait_for_redundancy(site: &Site) -> anyhow::Result<()> {
 /// Kills the nodes. It is a breach if one has already ended by itself, which could not be seen afterwards.
 pub(super) fn kill(site: &mut Site, nodes: &[NodeId]) -> anyhow::Result<()> {
     for id in nodes {
+        let may_end = site.tainted == Some(*id) || site.substitute_of_removed(*id).is_some();
         let node = site.cluster.node_mut(*id)?;
         if let Status::Ended(status) = node.status()
-            && site.tainted != Some(*id)
+            && !may_end
         {
             let errors = last_errors(&node.log());
             let breach = format!("{} ended by itself: {status}: {errors}", id.name());

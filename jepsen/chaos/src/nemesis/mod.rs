@@ -22,8 +22,11 @@ const BEAT: Duration = Duration::from_millis(250);
 /// Time after the end of the schedule in which postponed faults may still begin. After that they are dropped.
 /// The first fault of a kind gets half of the length in addition, because a run without it is inconclusive.
 const OVERTIME: Duration = Duration::from_secs(60);
-/// Maximum number of attempts to begin a fault. An attempt can fail, for example, if there is no leader.
+/// Maximum number of attempts to begin a fault. An attempt can fail, for example, if there is no leader. The first fault
+/// of a kind is tried until its time is over, at the longer [`RETRY_PAUSE`].
 const TRIES_MAX: u32 = 3;
+/// A failed attempt takes seconds if the cluster is down, and no other fault begins or ends meanwhile.
+const RETRY_PAUSE: Duration = Duration::from_secs(15);
 
 /// A fault that occurred.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,7 +122,9 @@ impl<'a, W: World> Nemesis<'a, W> {
                 }
                 Move::Begin(step, tries) => {
                     let lasts = step.ends.saturating_sub(step.begins);
-                    match self.begin(&step).await {
+                    let begun = self.begin(&step).await;
+                    let later = start.elapsed() + RETRY_PAUSE;
+                    match begun {
                         Ok(span) => {
                             let fault = step.fault;
                             let ends = start.elapsed().max(now) + lasts;
@@ -127,6 +132,9 @@ impl<'a, W: World> Nemesis<'a, W> {
                         }
                         Err(_) if tries + 1 < TRIES_MAX => {
                             moves.push((now + 4 * BEAT, Move::Begin(step, tries + 1)));
+                        }
+                        Err(_) if self.is_still_needed(&step, later, length) => {
+                            moves.push((later, Move::Begin(step, tries)));
                         }
                         Err(trouble) => self.troubles.push(trouble),
                     }
@@ -142,6 +150,11 @@ impl<'a, W: World> Nemesis<'a, W> {
             true => length + OVERTIME,
             false => length + OVERTIME + length / 2,
         }
+    }
+
+    /// Whether no fault of this kind has occurred, and this one may still begin `at` that time.
+    fn is_still_needed(&self, step: &Step, at: Duration, length: Duration) -> bool {
+        !is_repetition(step, &self.spans) && at < self.latest_begin(step, length)
     }
 
     /// Performs the steps of the operator until this time. Returns `None` if the run is stopped earlier.
@@ -399,8 +412,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn first_fault_of_a_kind_outlasts_an_outage() {
+        let (spans, troubles, _) = run_one_fault(0, TRIES_MAX + 2).await;
+        assert_eq!((spans.len(), troubles.len()), (1, 0));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn failed_injection_is_reported() {
-        let (spans, troubles, _) = run_one_fault(0, TRIES_MAX).await;
+        let (spans, troubles, _) = run_one_fault(0, u32::MAX).await;
         assert_eq!(spans, []);
         assert_eq!(troubles, ["kill-leader did not begin: not now"]);
         let (spans, troubles, _) = run_one_fault(u32::MAX, 0).await;
