@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use flotilla_harness::condition::until;
 use flotilla_harness::http::{HttpRequest, ask};
 use flotilla_proxy::{Condition, Network, Plan, Route};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::process::Command;
 use tokio::task::yield_now;
 use tokio::time::timeout;
@@ -360,4 +361,39 @@ async fn message_ids_and_timestamps_outlast_a_jump_of_the_leaders_clock() {
     assert_eq!(timestamps_ms.len(), 31);
     let span_ms = timestamps_ms[30] - timestamps_ms[0];
     assert!(span_ms < 1_800_000, "{timestamps_ms:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rewind_by_hours_ignores_a_jump_of_the_clock() {
+    if let Err(reason) = Clocks::can_be_set() {
+        println!("skipped: {reason}");
+        return;
+    }
+    let directory = TempDir::new().unwrap();
+    let mut options = options(binary(), &directory, DiskKind::Directory);
+    options.clocks = Clocks::Own;
+    let mut cluster = Cluster::start(options).await.unwrap();
+    cluster.wait_all_ready(TIMEOUT).await.unwrap();
+    run(&cluster, "topic create orders", "").await;
+    run(&cluster, "produce orders", "a\nb\nc\n").await;
+    let endpoint = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let create = format!(
+        "subscription create audit --topic orders --endpoint http://{}/",
+        endpoint.local_addr().unwrap()
+    );
+    run(&cluster, &create, "").await;
+    run(&cluster, "subscription pause audit", "").await;
+
+    cluster.node_mut(id(1)).unwrap().set_clock(7_200).unwrap();
+    let http = cluster.http_addresses()[0].to_string();
+    let rewind = HttpRequest::post("/v1/subscriptions/audit/rewind", r#"{"hours":1}"#);
+    let response = ask(&http, &rewind).await.unwrap();
+    assert_eq!(response.status, 202, "{}", response.text());
+
+    let describe = HttpRequest::get("/v1/subscriptions/audit");
+    let repeated = until("the rewind has an outcome", TIMEOUT, async || {
+        let described = ask(&http, &describe).await.unwrap().json();
+        described["outcomes"][0]["rewind"]["repeated"].as_u64()
+    });
+    assert_eq!(repeated.await, 3);
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use axum::Json;
+use axum::extract::State;
 use axum::http::StatusCode;
 use flotilla_client::admin::{Admin, RequestOutcome, SubscriptionRequest};
 use flotilla_client::{Offset, PartitionIndex, Timestamp, WorkName};
@@ -14,6 +15,7 @@ use utoipa::ToSchema;
 use super::ResultBody;
 use crate::extract::{AtMost, Caller, FromObject, InBody, InPath, read_time, work_name};
 use crate::problem::{Problem, ProblemBody};
+use crate::state::HttpState;
 
 /// Maximum number of offsets in a request: one for each partition.
 const OFFSETS_MAX: usize = flotilla_types::limits::TOPIC_PARTITIONS_MAX as usize;
@@ -89,12 +91,14 @@ impl RewindBody {
     ),
 )]
 pub(crate) async fn rewind(
+    State(state): State<HttpState>,
     Caller(caller): Caller,
     InPath(name): InPath<String>,
     InBody(body): InBody<RewindBody>,
 ) -> Result<(StatusCode, Json<ResultBody>), Problem> {
     let (name, admin) = (work_name(&name)?, caller.client.admin());
-    let (skips, request) = (body.skip, body.read(now())?);
+    let now = state.status.cluster_time().unwrap_or_else(machine_time);
+    let (skips, request) = (body.skip, body.read(now)?);
     if skips {
         let number = admin.skip_messages(&name, &request).await?;
         return Ok(ResultBody::accepted(&name, number));
@@ -145,9 +149,9 @@ fn read_offsets(
 /// The time of the node that received the request.
 #[expect(
     clippy::disallowed_methods,
-    reason = "a request that counts back from now means the time at which it arrives"
+    reason = "a node that is starting or stopping has no cluster time"
 )]
-fn now() -> Timestamp {
+fn machine_time() -> Timestamp {
     let since = std::time::SystemTime::now().duration_since(UNIX_EPOCH);
     let millis = since.map_or(0, |since| {
         i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
