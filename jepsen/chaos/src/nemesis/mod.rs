@@ -23,10 +23,10 @@ const BEAT: Duration = Duration::from_millis(250);
 /// The first fault of a kind gets half of the length in addition, because a run without it is inconclusive.
 const OVERTIME: Duration = Duration::from_secs(60);
 /// Maximum number of attempts to begin a fault. An attempt can fail, for example, if there is no leader. The first fault
-/// of a kind is tried until its time is over, at the longer [`RETRY_PAUSE`].
+/// of a kind is tried until its time is over, at the longer [`RETRY_DELAY`].
 const TRIES_MAX: u32 = 3;
 /// A failed attempt takes seconds if the cluster is down, and no other fault begins or ends meanwhile.
-const RETRY_PAUSE: Duration = Duration::from_secs(15);
+const RETRY_DELAY: Duration = Duration::from_secs(15);
 
 /// A fault that occurred.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,7 +123,7 @@ impl<'a, W: World> Nemesis<'a, W> {
                 Move::Begin(step, tries) => {
                     let lasts = step.ends.saturating_sub(step.begins);
                     let begun = self.begin(&step).await;
-                    let later = start.elapsed() + RETRY_PAUSE;
+                    let later = start.elapsed() + RETRY_DELAY;
                     match begun {
                         Ok(span) => {
                             let fault = step.fault;
