@@ -7,7 +7,7 @@ use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use flotilla_harness::postgres::Postgres;
 
-use super::rolling_upgrade::released_binary;
+use super::rolling_upgrade::{released_binary, released_format_level};
 use crate::capture::changes::{TIMEOUT, connect, json, shop, wait_for_phase};
 use crate::push::delivery::read;
 use crate::support::topics::name;
@@ -23,6 +23,10 @@ const TABLES: &str = "CREATE TABLE orders (id int PRIMARY KEY);
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary of the last release: make test-upgrade"]
 async fn rolling_upgrade_keeps_the_configuration_of_a_connector() {
+    if released_format_level() >= 2 {
+        // That release already has these limits and defaults, and refuses the connector.
+        return;
+    }
     let options = ClusterOptions {
         node_count: 1,
         settings: vec![("outbound.allowed_networks", "\"127.0.0.0/8\"".to_owned())],

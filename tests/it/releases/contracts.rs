@@ -1,7 +1,7 @@
-//! Today's interfaces contain those of the last release.
+//! Today's interfaces contain those of all releases.
 //!
-//! Each interface is written as a set of lines. `tests/contracts` has the lines of the last release, and all of them
-//! must still be there. `make record-contracts` writes the files from that release.
+//! Each interface is written as a set of lines. `tests/contracts` has the lines of the releases, and all of them
+//! must still be there. `make record-contracts` adds the lines of a new release, and never removes one.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,9 +16,9 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::listings::{self, Listing};
-use super::samples::{Level1, run};
+use super::samples::{Sample, run};
 
-/// Set by `make record-contracts` to write the lines instead of comparing them.
+/// Set by `make record-contracts` to add the current lines after the comparison.
 const RECORD: &str = "RECORD_CONTRACTS";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -26,6 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const READS: &[&str] = &[
     "acl list",
     "acl test --as key:weather --publish orders",
+    "archive status",
     "cluster rebalance --dry-run",
     "cluster status",
     "connector doctor shop",
@@ -53,6 +54,7 @@ const READS: &[&str] = &[
     "topic describe unknown",
     "topic list",
     "trace payments/0/0",
+    "transaction list",
     "/broker/health",
     "/broker/services",
     "/broker/services/auth",
@@ -96,12 +98,14 @@ const CHANGES: &[(&str, &str)] = &[
     ("key create fresh", ""),
     ("acl grant key:fresh publish topic:fresh", ""),
     ("acl revoke key:fresh publish topic:fresh", ""),
+    ("quota set key:weather --write-bytes-per-second 1000000", ""),
+    ("quota list", ""),
     ("key delete fresh --yes", ""),
     ("group delete reports --yes", ""),
     ("topic delete fresh --yes", ""),
 ];
 
-/// The lines of one interface in the last release.
+/// The lines of one interface in all releases.
 struct Contract {
     path: PathBuf,
     released: Listing,
@@ -110,10 +114,7 @@ struct Contract {
 impl Contract {
     fn read(name: &str) -> Self {
         let path = Workspace::here().root().join("tests/contracts").join(name);
-        let released = match env::var_os(RECORD) {
-            Some(_) => String::new(),
-            None => fs::read_to_string(&path).unwrap(),
-        };
+        let released = fs::read_to_string(&path).unwrap();
         let released = released.lines().map(str::to_owned).collect();
         Self { path, released }
     }
@@ -128,17 +129,21 @@ impl Contract {
     }
 
     fn assert_kept_by(&self, current: &Listing) {
-        if env::var_os(RECORD).is_some() {
-            let lines: String = current.iter().map(|line| format!("{line}\n")).collect();
-            return fs::write(&self.path, lines).unwrap();
-        }
         assert!(!self.released.is_empty(), "{:?} is empty", self.path);
         let missing = self.missing("", current).join("\n");
         assert!(
             missing.is_empty(),
-            "the last release has these, and programs may rely on them:\n{missing}"
+            "a release has these, and programs may rely on them:\n{missing}"
         );
+        if is_recording() {
+            let lines: String = current.iter().map(|line| format!("{line}\n")).collect();
+            fs::write(&self.path, lines).unwrap();
+        }
     }
+}
+
+fn is_recording() -> bool {
+    env::var_os(RECORD).is_some()
 }
 
 /// The shape of the JSON that a command prints, on both streams, or that a route returns.
@@ -182,7 +187,18 @@ async fn openapi_document_keeps_the_released_definitions() {
 #[tokio::test(flavor = "multi_thread")]
 async fn json_output_keeps_the_released_fields() {
     let contract = Contract::read("json-output.txt");
-    let sample = Level1::unpack();
+    let mut current = json_output(&contract).await;
+    if is_recording() {
+        // A line that depends on timing, such as a finding of `doctor` during the start, must not be recorded.
+        let repeated = json_output(&contract).await;
+        current.retain(|line| repeated.contains(line));
+    }
+    contract.assert_kept_by(&current);
+}
+
+/// Runs all requests with a new cluster.
+async fn json_output(contract: &Contract) -> Listing {
+    let sample = Sample::level_1();
     let cluster = sample.start().await;
     for request in ["subscription describe hook", "connector status shop"] {
         until("a node has taken the work", TIMEOUT, async || {
@@ -210,5 +226,5 @@ async fn json_output_keeps_the_released_fields() {
     for (command, input) in CHANGES {
         current.extend(shape(&cluster, command, input).await);
     }
-    contract.assert_kept_by(&current);
+    current
 }

@@ -8,7 +8,7 @@ use flotilla_harness::condition::until;
 use flotilla_harness::endpoint::{Endpoint, Reply};
 use flotilla_harness::phase::phase;
 
-use super::rolling_upgrade::released_binary;
+use super::rolling_upgrade::{released_binary, released_format_level};
 use crate::push::delivery::{QUICK, TIMEOUT, publish, subscription};
 use crate::support::topics::{create, name};
 
@@ -63,8 +63,10 @@ async fn rolling_upgrade_keeps_the_id_of_a_message_in_retry() {
             request.header("x-kb-messageid"),
         )
     });
-    assert_eq!(
-        ids.collect::<BTreeSet<_>>(),
-        [("orders_0_0", "orders/0/0")].into()
-    );
+    let ids: BTreeSet<_> = ids.collect();
+    assert_eq!(ids.len(), 1, "{ids:?}");
+    if released_format_level() < 2 {
+        // Those releases send no suffix.
+        assert_eq!(ids, [("orders_0_0", "orders/0/0")].into());
+    }
 }

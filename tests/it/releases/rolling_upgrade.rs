@@ -25,6 +25,8 @@ use crate::support::raw_api::RawNode;
 use crate::support::topics::{FIRST, create, name};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The format level of this release. The previous release can have the same one.
+const FORMAT_LEVEL: u32 = 2;
 
 pub(super) fn released_binary() -> PathBuf {
     let path = env::var_os("FLOTILLA_RELEASED_BIN");
@@ -32,7 +34,7 @@ pub(super) fn released_binary() -> PathBuf {
         .into()
 }
 
-fn released_format_level() -> u32 {
+pub(super) fn released_format_level() -> u32 {
     let level = env::var("FLOTILLA_RELEASED_LEVEL");
     level
         .expect("FLOTILLA_RELEASED_LEVEL is the format level of that binary")
@@ -99,13 +101,16 @@ async fn create_by_profile(cluster: &Cluster, name: &str) {
     assert_eq!(applied.code, Some(0), "{}", applied.stderr);
 }
 
+/// Returns at once if the previous release already has the format level of this one.
 async fn wait_until_level_is_raised(cluster: &Cluster) {
+    if released_format_level() == FORMAT_LEVEL {
+        return;
+    }
+    let level = format!("level={FORMAT_LEVEL}");
     let uses_new_formats = |id| {
         let log = cluster.node(NodeId::new(id)).log();
         let mut lines = log.lines();
-        lines.any(|line| {
-            line.contains("the cluster now uses its formats") && line.contains("level=2")
-        })
+        lines.any(|line| line.contains("the cluster now uses its formats") && line.contains(&level))
     };
     until("the format level is raised", TIMEOUT, async || {
         (1..=3).any(uses_new_formats).then_some(())
@@ -187,7 +192,8 @@ async fn rolling_upgrade_in_descending_order_loses_nothing() {
     upgrade([3, 2, 1]).await;
 }
 
-/// Goal: as long as one node runs the last release, the other nodes can be downgraded to it.
+/// Goal: nodes can be downgraded until the format level is raised: while one node runs the last release, or at any
+/// time if both releases have the same level.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary of the last release: make test-upgrade"]
 async fn unfinished_upgrade_can_be_rolled_back() {
@@ -195,8 +201,13 @@ async fn unfinished_upgrade_can_be_rolled_back() {
     let client = cluster.client().await;
     let topic = name("orders");
     create(&client, &topic, 6, 3).await;
+    let upgraded_count = if released_format_level() == FORMAT_LEVEL {
+        3
+    } else {
+        2
+    };
     for binary in [flotilla_binary(), released_binary()] {
-        for id in [1, 2].map(NodeId::new) {
+        for id in (1..=upgraded_count).map(NodeId::new) {
             phase(format_args!("node {id} runs {}", binary.display()));
             let node = cluster.node_mut(id);
             assert!(node.stop().await.success(), "{}", node.log_tail(20));
@@ -222,8 +233,8 @@ async fn unfinished_upgrade_can_be_rolled_back() {
 #[ignore = "needs the binary of the last release: make test-upgrade"]
 async fn forgotten_producer_continues_only_after_the_upgrade() {
     const UNKNOWN_PRODUCER_ID: i16 = 59;
-    if released_format_level() == 0 {
-        // That release has no port for Kafka's clients.
+    if released_format_level() != 1 {
+        // Level 0 has no port for Kafka's clients, and level 2 already accepts such a producer.
         return;
     }
     let mut cluster = start_released_with(vec![("listen.kafka", String::new())]).await;
@@ -286,6 +297,10 @@ async fn forgotten_producer_continues_only_after_the_upgrade() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary of the last release: make test-upgrade"]
 async fn subscription_keeps_the_reach_of_its_wildcard() {
+    if released_format_level() >= 2 {
+        // From that release on, a new subscription cannot read an internal topic through a wildcard.
+        return;
+    }
     let directory = TempDir::with_prefix("flotilla-key-").unwrap();
     let file = directory.path().join("bootstrap.key");
     let root = flotilla(&["key", "generate"], "").await.stdout;

@@ -27,21 +27,38 @@ pub(super) fn put_format_4(node: &mut Node) {
     set_clock(node, "@2026-12-20 19:30:00");
 }
 
-/// The three data directories of release d548ed5 at format level 1, its backup, and what a reader must find.
-///
-/// It has a compacted topic, compressed batches, schemas, a native and a Kafka group, a key with rules, a paused
-/// subscription with dead letters, a scheduled message, a service with a waiting message, and a paused connector.
-pub(super) struct Level1(TempDir);
+/// The three data directories of a release, its backup, and in `expected.json` what a reader must find.
+pub(super) struct Sample {
+    directory: TempDir,
+    /// A time shortly after the sample was written.
+    clock: &'static str,
+}
 
-impl Level1 {
-    pub(super) fn unpack() -> Self {
+impl Sample {
+    /// Release d548ed5, at format level 1.
+    ///
+    /// It has a compacted topic, compressed batches, schemas, a native and a Kafka group, a key with rules, a paused
+    /// subscription with dead letters, a scheduled message, a service with a waiting message, and a paused connector.
+    pub(super) fn level_1() -> Self {
+        Self::unpack("level-1.tar.gz", "@2026-12-26 08:15:00")
+    }
+
+    /// Release 04de259, at format level 2.
+    ///
+    /// It has the same as level 1, and committed and aborted transactions in the topic `ledger`, a quota, a rule that
+    /// denies, and the archive of the cluster.
+    pub(super) fn level_2() -> Self {
+        Self::unpack("level-2.tar.gz", "@2026-12-29 06:10:00")
+    }
+
+    fn unpack(file: &str, clock: &'static str) -> Self {
         let directory = TempDir::new().unwrap();
-        unpack("level-1.tar.gz", directory.path());
-        Self(directory)
+        unpack(file, directory.path());
+        Self { directory, clock }
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.directory.path().join(name)
     }
 
     /// Moves the data directories into a new cluster, and starts it.
@@ -56,11 +73,20 @@ impl Level1 {
         let put_sample = |node: &mut Node| {
             let data = self.path(&format!("node-{}/data", node.id()));
             fs::rename(data, node.data_dir()).unwrap();
-            set_clock(node, "@2026-12-26 08:15:00");
+            set_clock(node, self.clock);
         };
         let cluster = Cluster::start_prepared(options, put_sample).await;
         cluster.wait_for_leaders(&cluster.client().await).await;
         cluster
+    }
+
+    /// Starts a new cluster of one node, with the time of the sample.
+    pub(super) async fn start_empty(&self) -> Cluster {
+        let options = ClusterOptions {
+            node_count: 1,
+            settings: Vec::new(),
+        };
+        Cluster::start_prepared(options, |node| set_clock(node, self.clock)).await
     }
 }
 

@@ -11,7 +11,7 @@ use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
 use flotilla_harness::condition::until;
 use serde_json::Value;
 
-use super::samples::{Level1, put_format_4, run};
+use super::samples::{Sample, put_format_4, run};
 use crate::kafka::security::scram;
 use crate::security::access::Guarded;
 use crate::support::topics::name;
@@ -93,7 +93,7 @@ async fn scram_with_an_old_key_fails_and_recommends_plain() {
     assert!(refused.contains("use the mechanism PLAIN"), "{refused}");
 }
 
-fn expected_of(sample: &Level1) -> Value {
+fn expected_of(sample: &Sample) -> Value {
     serde_json::from_slice(&fs::read(sample.path("expected.json")).unwrap()).unwrap()
 }
 
@@ -114,48 +114,79 @@ async fn sorted_records(cluster: &Cluster, topic: &str, format: &str) -> String 
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
-/// Goal: three nodes of this release find everything that three nodes of the last release stored, even after a restart.
-#[tokio::test(flavor = "multi_thread")]
-async fn format_level_1_opens_whole() {
-    let sample = Level1::unpack();
-    let expected = expected_of(&sample);
-    let mut cluster = sample.start().await;
-    for _ in 0..2 {
-        for (topic, checksum) in members(&expected["sha256"]) {
-            let records = sorted_records(&cluster, topic, r"%p %o %k %v\n").await;
-            let found = digest(&SHA256, records.as_bytes());
-            let found: String = found
-                .as_ref()
-                .iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect();
-            assert_eq!(*checksum, found, "{topic}");
-        }
-        let client = cluster.client().await;
-        for (group, offsets) in members(&expected["groups"]) {
-            let group = GroupId::parse(group).unwrap();
-            let committed = client.admin().committed_offsets(&group, &[]).await.unwrap();
-            let found = committed
-                .iter()
-                .map(|entry| (entry.name.to_string(), entry.offset.get()));
-            assert_eq!(*offsets, found.collect::<Value>(), "{group}");
-        }
-        for (command, word) in members(&expected["lists"]) {
-            until(command, TIMEOUT, async || {
-                let listed = run(&cluster, command, "").await.stdout;
-                listed.contains(word.as_str().unwrap()).then_some(())
-            })
-            .await;
-        }
-        cluster.kill_all();
-        cluster.start_all().await;
+/// Compares the records and the offsets of groups with `expected.json`.
+async fn assert_records_and_offsets(cluster: &Cluster, expected: &Value) {
+    for (topic, checksum) in members(&expected["sha256"]) {
+        let records = sorted_records(cluster, topic, r"%p %o %k %v\n").await;
+        let found = digest(&SHA256, records.as_bytes());
+        let found: String = found
+            .as_ref()
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
+        assert_eq!(*checksum, found, "{topic}");
+    }
+    let client = cluster.client().await;
+    for (group, offsets) in members(&expected["groups"]) {
+        let group = GroupId::parse(group).unwrap();
+        let committed = client.admin().committed_offsets(&group, &[]).await.unwrap();
+        let found = committed
+            .iter()
+            .map(|entry| (entry.name.to_string(), entry.offset.get()));
+        assert_eq!(*offsets, found.collect::<Value>(), "{group}");
     }
 }
 
-/// Goal: a backup of the last release restores the keys and values that its cluster has.
+/// Waits until a command prints the word that `expected.json` has for it.
+async fn wait_until_listed(cluster: &Cluster, expected: &Value, command: &str) {
+    let word = expected["lists"][command].as_str().unwrap();
+    until(command, TIMEOUT, async || {
+        let listed = run(cluster, command, "").await.stdout;
+        listed.contains(word).then_some(())
+    })
+    .await;
+}
+
+async fn assert_whole(cluster: &Cluster, expected: &Value) {
+    assert_records_and_offsets(cluster, expected).await;
+    for (command, _) in members(&expected["lists"]) {
+        wait_until_listed(cluster, expected, command).await;
+    }
+}
+
+/// `expected.json` names only the principal of this rule.
+async fn assert_rule_denies(cluster: &Cluster) {
+    let rules = run(cluster, "acl list", "").await.stdout;
+    assert!(rules.contains("deny-consume"), "{rules}");
+}
+
+/// Goal: three nodes of this release find everything that three nodes of a release stored, even after a restart.
+async fn open_whole(sample: &Sample) -> Cluster {
+    let expected = expected_of(sample);
+    let mut cluster = sample.start().await;
+    assert_whole(&cluster, &expected).await;
+    cluster.kill_all();
+    cluster.start_all().await;
+    assert_whole(&cluster, &expected).await;
+    cluster
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn backup_of_the_last_release_is_restored_whole() {
-    let sample = Level1::unpack();
+async fn format_level_1_opens_whole() {
+    open_whole(&Sample::level_1()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn format_level_2_opens_whole() {
+    let sample = Sample::level_2();
+    let cluster = open_whole(&sample).await;
+    assert_rule_denies(&cluster).await;
+}
+
+/// Goal: a backup of 0.1.0 restores the keys and values that its cluster has.
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_of_format_1_is_restored_whole() {
+    let sample = Sample::level_1();
     let (original, copy) = tokio::join!(sample.start(), Cluster::start(3));
     let restore = format!("restore {}", sample.path("backup").display());
     let restored = run(&copy, &restore, "").await;
@@ -169,4 +200,33 @@ async fn backup_of_the_last_release_is_restored_whole() {
             "{topic}"
         );
     }
+}
+
+/// Goal: a backup of 0.2.0 restores records with their offsets, groups, keys, rules, schemas and quotas.
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_of_format_2_is_restored_whole() {
+    let sample = Sample::level_2();
+    let expected = expected_of(&sample);
+    let cluster = sample.start_empty().await;
+    let restore = format!("restore {}", sample.path("backup").display());
+    let restored = run(&cluster, &restore, "").await;
+    assert_eq!(restored.code, Some(0), "{}", restored.stderr);
+    assert_records_and_offsets(&cluster, &expected).await;
+    // Only `restore --from` restores subscriptions, connectors, scheduled messages and services.
+    for command in ["key list", "acl list", "schema list payments", "quota list"] {
+        wait_until_listed(&cluster, &expected, command).await;
+    }
+    assert_rule_denies(&cluster).await;
+}
+
+/// Goal: the archive of 0.2.0 restores everything that its cluster had.
+#[tokio::test(flavor = "multi_thread")]
+async fn archive_of_format_level_2_is_restored_whole() {
+    let sample = Sample::level_2();
+    let cluster = sample.start_empty().await;
+    let restore = format!("restore --from {}", sample.path("archive").display());
+    let restored = run(&cluster, &restore, "").await;
+    assert_eq!(restored.code, Some(0), "{}", restored.stderr);
+    assert_whole(&cluster, &expected_of(&sample)).await;
+    assert_rule_denies(&cluster).await;
 }
