@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the public API of the Rust libraries with that of the last release. See README.md."""
+"""Compares the public API of the Rust libraries with that of the releases. See README.md."""
 
 import argparse
 import sys
@@ -35,7 +35,7 @@ def subject(line: str) -> str:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--record", action="store_true", help=f"write {RELEASED.name}; only for a release")
+    parser.add_argument("--record", action="store_true", help=f"add to {RELEASED.name}; only for a release")
     parser.add_argument(
         "--cargo",
         nargs=argparse.REMAINDER,
@@ -51,15 +51,19 @@ def main() -> int:
     except RustdocError as error:
         print(f"error: {error}", file=sys.stderr)
         return 2
-    if options.record:
-        RELEASED.write_text("".join(f"{line}\n" for line in current), encoding="utf-8")
-        print(f"recorded {len(current)} lines in {RELEASED}")
-        return 0
-    released = RELEASED.read_text(encoding="utf-8").splitlines()
+    return check(current, RELEASED, record=options.record)
+
+
+def check(current: list[str], contract: Path, *, record: bool) -> int:
+    """Returns the exit code. Only a compatible API is recorded, so the lines of earlier releases stay."""
+    released = contract.read_text(encoding="utf-8").splitlines()
     if findings := compare(released, current):
-        print("The Rust API breaks programs that use the last release:", *findings, sep="\n  ", file=sys.stderr)
+        print("The Rust API breaks programs that use a release:", *findings, sep="\n  ", file=sys.stderr)
         return 1
     print(f"The Rust API has all {len(released)} released lines, and {len(current) - len(released)} more.")
+    if record:
+        contract.write_text("".join(f"{line}\n" for line in current), encoding="utf-8")
+        print(f"recorded {len(current)} lines in {contract}")
     return 0
 
 

@@ -6,7 +6,7 @@ and crates.
 
 from collections.abc import Callable, Iterator
 
-from rustdoc import Json, RustdocError
+from rustdoc import INTERNAL, Json, RustdocError
 from signatures import Signatures, variant_of
 
 # The start of lines for types that can never get another field or variant.
@@ -86,6 +86,8 @@ class Api:
             name, key = (
                 (inner["name"], crate.key(inner["id"])) if kind == "use" else (item["name"], crate.key(item["id"]))
             )
+            if key[0] == "module" and name == INTERNAL:
+                continue
             if key[0] == "module" and (found := self.find(key)):
                 yield from self.exports(f"{path}::{name}", *found)
             else:

@@ -16,6 +16,8 @@ Json = dict[str, Any]
 # The versions of rustdoc's JSON that `listing.py` and `signatures.py` are known to read correctly.
 FORMAT_VERSIONS = [57]
 JSON_OPTIONS = ["-Zunstable-options", "--output-format=json", "--document-hidden-items"]
+# The name of the module, and of its Cargo feature, in which a library has items that only Flotilla itself uses.
+INTERNAL = "internal"
 
 
 class RustdocError(Exception):
@@ -59,7 +61,7 @@ class Workspace:
         command += [f"--edition={package['edition']}", "--cap-lints=allow"]
         command += JSON_OPTIONS
         command += [f"-Ldependency={Path(library['filenames'][0]).parent}"]
-        command += [f'--cfg=feature="{feature}"' for feature in library["features"]]
+        command += feature_options(library["features"])
         for dependency in self.dependencies[package["id"]]:
             is_normal = any(kind["kind"] is None for kind in dependency["dep_kinds"])
             if is_normal and dependency["pkg"] in self.libraries:
@@ -74,6 +76,11 @@ class Workspace:
         with tempfile.TemporaryDirectory() as directory:
             run([*command, f"--out-dir={directory}"], variables)
             return parse(Path(directory, f"{crate}.json").read_text(encoding="utf-8"))
+
+
+def feature_options(features: list[str]) -> list[str]:
+    """Leaves out the internal feature, and with it the methods and `impl` blocks that it adds to public types."""
+    return [f'--cfg=feature="{feature}"' for feature in features if feature != INTERNAL]
 
 
 def parse(text: str) -> Json:

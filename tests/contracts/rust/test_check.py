@@ -1,13 +1,15 @@
 """Plants changes in two tiny crates, and checks which of them count as breaking. Needs rustc and rustdoc."""
 
+import contextlib
+import io
 import json
 import tempfile
 import unittest
 from pathlib import Path
 
-from check import compare
+from check import check, compare
 from listing import list_api
-from rustdoc import JSON_OPTIONS, Json, RustdocError, parse, run
+from rustdoc import JSON_OPTIONS, Json, RustdocError, feature_options, parse, run
 
 SOURCES = {
     "base": """
@@ -36,8 +38,8 @@ def listing(sources: dict[str, str]) -> list[str]:
             source.write_text(text, encoding="utf-8")
             options = [str(source), "--edition=2024", "--crate-type=lib", "--cap-lints=allow", f"--out-dir={directory}"]
             options += [f"--extern={other}={directory}/lib{other}.rmeta" for other in documents]
-            run(["rustc", *options, "--emit=metadata"])
-            run(["rustdoc", *options, *JSON_OPTIONS], {"RUSTC_BOOTSTRAP": "1"})
+            run(["rustc", *options, '--cfg=feature="internal"', "--emit=metadata"])
+            run(["rustdoc", *options, *feature_options(["internal"]), *JSON_OPTIONS], {"RUSTC_BOOTSTRAP": "1"})
             documents[crate] = parse(Path(directory, f"{crate}.json").read_text(encoding="utf-8"))
     return list_api(["sdk"], documents.get)
 
@@ -81,6 +83,28 @@ class CheckTest(unittest.TestCase):
             ("fn start(&self);", "fn start(&self); fn stop(&self) {}"),
         )
         self.assertEqual(findings, "")
+
+    def test_internal_items_are_not_listed(self) -> None:
+        items = """
+            mod backups { pub struct Backups { pub part: base::Part } }
+            pub mod internal { pub use crate::backups::Backups; pub fn restore(_: base::Part) {} }
+            #[cfg(feature = "internal")] impl Client { pub fn backups(&self) -> internal::Backups { todo!() } }
+        """
+        sources = {"base": SOURCES["base"] + "pub struct Part;", "sdk": SOURCES["sdk"] + items}
+        self.assertEqual(listing(sources), self.released)
+
+    def test_internal_type_in_a_public_signature_is_listed(self) -> None:
+        items = "pub mod internal { pub struct Backups(u8); } pub fn backups() -> internal::Backups { todo!() }"
+        self.assertIn("struct Backups", listing({**SOURCES, "sdk": SOURCES["sdk"] + items}))
+
+    def test_recording_adds_lines_and_never_removes_one(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            contract = Path(directory, "released.txt")
+            contract.write_text("fn old()\n", encoding="utf-8")
+            with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
+                self.assertEqual(check(["fn new()"], contract, record=True), 1)
+                self.assertEqual(check(["fn new()", "fn old()"], contract, record=True), 0)
+            self.assertEqual(contract.read_text(encoding="utf-8"), "fn new()\nfn old()\n")
 
     def test_one_of_two_equal_lines_cannot_be_removed(self) -> None:
         self.assertTrue(compare(["impl Clone for Message"] * 2, ["impl Clone for Message"]))
