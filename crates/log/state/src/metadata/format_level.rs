@@ -5,7 +5,7 @@
 /// this version only when every node can read it. A release that adds a command, or a field that must not be lost,
 /// has the next level.
 ///
-/// Levels 0 and 1 are released and frozen. Any new command or field needs level 2.
+/// Levels 0 to 2 are released and frozen. Any new command or field needs level 3.
 ///
 /// | level | adds |
 /// |---|---|
