@@ -209,13 +209,15 @@ advisories: $(CARGO_DENY) ## Check all dependencies against the current RustSec 
 	@$(CARGO_DENY) --locked check advisories
 
 .PHONY: contracts
-contracts: deps ## Compare the public API of the Rust libraries with that of the last release
+contracts: deps ## Compare the API of the Rust libraries and the Go modules with the releases, and compile programs of each (needs Go 1.26)
 	@.ci/deps python3
 	@python3 -B -m unittest discover --quiet --start-directory tests/contracts/rust
 	@$(WITH_LIBRARIES) python3 -B tests/contracts/rust/check.py
+	@$(WITH_LIBRARIES) tests/contracts/programs/check
+	@tests/contracts/go/check
 
 .PHONY: record-contracts
-record-contracts: dev ## After a release: store its interfaces in tests/contracts (run it on the released commit)
+record-contracts: dev ## After a release: add its interfaces to tests/contracts (run it on the released commit)
 	@RECORD_CONTRACTS=1 $(INTEGRATION) releases::contracts
 	@$(WITH_LIBRARIES) python3 -B tests/contracts/rust/check.py --record
 
@@ -244,7 +246,7 @@ build-tests: dev ## Build all tests without running them, and print the path of 
 	@.ci/timed "build of the tests" $(TEST) --tests --no-run
 
 .PHONY: test-upgrade
-test-upgrade: dev ## Test rolling upgrades from the last release, under load (RELEASE=818bd20 for the one before)
+test-upgrade: dev ## Test rolling upgrades from the last release, under load (RELEASE=d548ed5 for the one before)
 	@released=$$($(WITH_LIBRARIES) .ci/released-binary build) && FLOTILLA_RELEASED_BIN=$$released \
 		FLOTILLA_RELEASED_LEVEL=$$(.ci/released-binary level) $(INTEGRATION) --ignored --nocapture --test-threads 1 rolling_upgrade
 
@@ -419,10 +421,12 @@ chaos-transactions: chaos-librdkafka ## Run chaos for 30 minutes with transactio
 		CHAOS_ARGS="--workloads transactions,kafka-transactions,tail --rate 800 --faults $(KAFKA_FAULTS) $(CHAOS_ARGS)"
 
 RELEASED_WORKLOADS := services,assigned,compacted,idempotent,pipelined,groups,jobs,http,tail,topics,subscriptions,scheduled,capture,steady,kafka
+LEVEL_2_WORKLOADS := ,transactions,kafka-transactions,conditional
+UPGRADE_WORKLOADS = $(RELEASED_WORKLOADS)$(if $(filter-out 0 1,$(shell RELEASE=$(RELEASE) .ci/released-binary level)),$(LEVEL_2_WORKLOADS))
 .PHONY: chaos-upgrade
-chaos-upgrade: chaos-librdkafka ## Upgrade from the previous release node by node, while all its workloads run, in 4 minutes (CHAOS_ARGS=)
+chaos-upgrade: chaos-librdkafka ## Upgrade from the previous release node by node, while all its workloads run, in 4 minutes (RELEASE=, CHAOS_ARGS=)
 	@released=$$($(WITH_LIBRARIES) .ci/released-binary build) && PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=180 \
-		CHAOS_ARGS="--upgrade-from $$released --workloads $(RELEASED_WORKLOADS) --rate 1500 --faults rolling-restart $(CHAOS_ARGS)"
+		CHAOS_ARGS="--upgrade-from $$released --workloads $(UPGRADE_WORKLOADS) --rate 1500 --faults rolling-restart $(CHAOS_ARGS)"
 
 .PHONY: chaos-archive
 chaos-archive: $(NODE_TARGET) chaos-librdkafka ## Delete all disks under load and restore them from S3, 20 times (ROUNDS=, SEED=, FAULTS=1 for a faulty store; needs micromamba)
