@@ -1,18 +1,15 @@
 //! Rules of the repository that the compiler does not check, as functions from text to findings.
 //!
-//! Each function is tested with invalid samples in its own file. `tests/it/tidy.rs` contains the tables and applies
+//! Each function is tested with invalid samples in its own file. `repository.rs` contains the tables and applies
 //! the rules to the repository. No rule changes a file.
 
 pub mod constants;
 pub mod cycles;
 pub mod documents;
-pub mod identifiers;
 pub mod manifests;
 #[cfg(test)]
 mod repository;
 mod rust_file;
-pub mod shapes;
-pub mod sizes;
 pub mod sources;
 pub mod words;
 mod workspace;

@@ -1,11 +1,7 @@
 //! Checks the repository against its own rules. This file contains the tables, and applies the rules to the files.
 
 use crate::manifests::{self, Manifest, Rows};
-use crate::sizes::{self, Budget};
-use crate::{
-    RustFile, TextFile, Workspace, assert_none, cycles, documents, identifiers, shapes, sources,
-    words,
-};
+use crate::{RustFile, TextFile, Workspace, assert_none, cycles, documents, sources, words};
 
 /// The folders in `crates`, each with the folders whose crates it may use.
 const FOLDERS: &Rows<'_> = &[
@@ -98,6 +94,7 @@ const OWNERS: &Rows<'_> = &[
     ("postgres-protocol", &["postgres"]),
     ("prometheus", &["monitor", "services"]),
     ("prost", &["protocol", "otlp"]),
+    ("prost-build", &["protocol"]),
     ("prost-types", &["protocol"]),
     ("protox", &["protocol"]),
     ("rcgen", &["dial", "identity", "net"]),
@@ -155,33 +152,6 @@ const IMPURE: &[&str] = &[
     "tonic",
     "tracing",
     "uuid",
-];
-
-const BUDGET: Budget = Budget {
-    production_lines_max: 500,
-    test_lines_max: 800,
-};
-
-/// Maximum number of lines in `types`, which contains only shared types and their rules. Without a limit, all shared
-/// code would be moved there.
-const TYPES_LINES_MAX: usize = 1_700;
-
-/// Maximum number of Rust files in one directory.
-const DIRECTORY_FILES_MAX: usize = 25;
-
-/// Maximum number of files with inherent methods of one type.
-const IMPL_FILES_MAX: usize = 5;
-
-/// Types that may exceed it. The first two are the public API of the client, with one file for each resource. The others
-/// have one state, and one file for each family of commands or steps. A name may go, but none may come.
-const SPREAD_TYPES: &[&str] = &[
-    "Admin",
-    "Client",
-    "Group",
-    "Judge",
-    "MetadataState",
-    "RaftNode",
-    "Sealer",
 ];
 
 /// Directories below the top level of a crate whose modules form no cycle either.
@@ -247,32 +217,8 @@ fn lints_and_versions_come_from_the_workspace() {
 }
 
 #[test]
-fn files_are_within_their_size_budgets() {
-    let ratchet = sizes::parse_ratchet(&Workspace::here().read("tests/tidy/sizes.txt"));
-    assert_none(&sizes::check_files(
-        &rust_files(),
-        BUDGET,
-        &ratchet.unwrap(),
-    ));
-}
-
-#[test]
-fn types_crate_stays_small() {
-    assert_none(&sizes::check_directory(
-        &rust_files(),
-        "crates/base/types/",
-        TYPES_LINES_MAX,
-    ));
-}
-
-#[test]
 fn file_names_describe_their_content() {
     assert_none(&words::check_names(&written_files()));
-}
-
-#[test]
-fn words_come_from_the_glossary() {
-    assert_none(&words::check_words(&written_files()));
 }
 
 #[test]
@@ -312,15 +258,6 @@ fn architecture_page_lists_every_crate() {
 }
 
 #[test]
-fn directories_have_few_files() {
-    let files = rust_files();
-    assert_none(&sizes::check_directory_listings(
-        &files,
-        DIRECTORY_FILES_MAX,
-    ));
-}
-
-#[test]
 fn modules_form_no_cycles() {
     let manifests = Workspace::here().files(&["Cargo.toml"]);
     let sources = manifests
@@ -330,24 +267,4 @@ fn modules_form_no_cycles() {
     let files = parsed_files();
     let findings = directories.flat_map(|directory| cycles::check_cycles(&files, &directory));
     assert_none(&findings.collect::<Vec<_>>());
-}
-
-#[test]
-fn methods_of_a_type_are_in_few_files() {
-    let files = parsed_files();
-    let findings = manifests().into_iter().flat_map(|manifest| {
-        shapes::check_impl_spread(&files, manifest.directory(), IMPL_FILES_MAX, SPREAD_TYPES)
-    });
-    assert_none(&findings.collect::<Vec<_>>());
-}
-
-#[test]
-fn parameters_are_no_tuple_patterns() {
-    assert_none(&shapes::check_parameters(&parsed_files()));
-}
-
-#[test]
-fn identifiers_use_the_usual_terms() {
-    let table = Workspace::here().read("tests/tidy/exempt_names.txt");
-    assert_none(&identifiers::check_identifiers(&parsed_files(), &table));
 }

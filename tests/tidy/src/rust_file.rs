@@ -3,7 +3,7 @@
 use proc_macro2::Span;
 use syn::{Attribute, Item};
 
-use crate::sizes::is_test_file;
+use crate::workspace::is_test_file;
 use crate::{Finding, TextFile};
 
 /// The syntax tree of a file, with its path relative to the root.

@@ -1,7 +1,7 @@
 //! Checks each Rust file: module documentation at the root of a module, a place in the module tree, and a reason
 //! for every sleep in a test.
 
-use crate::sizes::{is_test_file, production_line_count};
+use crate::workspace::is_test_file;
 use crate::{Finding, TextFile};
 
 const ROOTS: [&str; 3] = ["lib.rs", "main.rs", "mod.rs"];
@@ -83,6 +83,19 @@ fn is_declared(file: &TextFile, files: &[TextFile]) -> bool {
         })
 }
 
+/// The number of lines before the unit tests at the end of a file.
+fn production_line_count(text: &str) -> usize {
+    let lines: Vec<_> = text.lines().collect();
+    let is_test_module = |at: &usize| {
+        lines[*at] == "#[cfg(test)]"
+            && lines[*at..]
+                .iter()
+                .find(|line| !line.starts_with('#'))
+                .is_some_and(|line| line.starts_with("mod ") && line.ends_with('{'))
+    };
+    (0..lines.len()).find(is_test_module).unwrap_or(lines.len())
+}
+
 fn calls_sleep(line: &str) -> bool {
     let code = line.trim_start();
     !code.starts_with("//") && !code.starts_with("fn ") && calls(code, "sleep(")
@@ -139,6 +152,13 @@ mod tests {
             check_module_tree(&[root("pub mod topics;"), sibling, test]),
             []
         );
+    }
+
+    #[test]
+    fn production_code_ends_at_the_inline_test_module() {
+        let text = "fn f() {}\n\n#[cfg(test)]\n#[path = \"x.rs\"]\nmod x;\n\n#[cfg(test)]\nmod tests {\n}\n";
+        assert_eq!(production_line_count(text), 6);
+        assert_eq!(production_line_count("fn f() {}\n"), 1);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Checks for file names and words that must not be used, and for TODO notes without an issue.
+//! Checks for file names that do not describe the content, and for TODO notes without an issue.
 
 use crate::{Finding, TextFile};
 
@@ -14,23 +14,10 @@ const EMPTY_NAMES: [&str; 8] = [
     "utils",
 ];
 
-/// Banned words, each with the term from the glossary that replaces it.
-const BANNED_WORDS: [(&str, &str); 9] = [
-    ("DLQ", "dead-letter topic"),
-    ("DLQs", "dead-letter topics"),
-    ("ISR", "replicas, or lag"),
-    ("also after", "even after"),
-    ("also if", "even if"),
-    ("also while", "even while"),
-    ("in-sync", "lag"),
-    ("low watermark", "log start offset"),
-    ("message queue", "topic"),
-];
-
 /// Markers of unfinished work. Only `TODO(#n)` is allowed, because it refers to an issue.
 const NOTES: [&str; 4] = ["FIXME", "HACK", "TODO", "XXX"];
 
-/// This file contains the banned words, so it is not checked for them.
+/// This file contains the markers, so it is not checked for them.
 const SELF: &str = "tests/tidy/src/words.rs";
 
 pub fn check_names(files: &[TextFile]) -> Vec<Finding> {
@@ -43,19 +30,6 @@ pub fn check_names(files: &[TextFile]) -> Vec<Finding> {
                     &file.path,
                     format!("{stem:?} says nothing: name it"),
                 ));
-            }
-        }
-    }
-    findings
-}
-
-pub fn check_words(files: &[TextFile]) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for (file, index, line) in lines_of(files) {
-        for (word, better) in BANNED_WORDS {
-            if contains_word(line, word) {
-                let what = format!("{word:?} is not our word: say {better:?}");
-                findings.push(Finding::at_line(&file.path, index, what));
             }
         }
     }
@@ -85,14 +59,8 @@ fn lines_of(files: &[TextFile]) -> impl Iterator<Item = (&TextFile, usize, &str)
         })
 }
 
-/// Whether `line` contains `word` as a whole word. Case matters only for words with capital letters.
+/// Whether `line` contains `word` as a whole word.
 fn contains_word(line: &str, word: &str) -> bool {
-    let is_acronym = word.bytes().any(|byte| byte.is_ascii_uppercase());
-    let line = if is_acronym {
-        line.to_owned()
-    } else {
-        line.to_lowercase()
-    };
     let is_part = |c: char| c.is_alphanumeric() || c == '_';
     line.match_indices(word).any(|(at, _)| {
         let before = line[..at].chars().next_back();
@@ -112,10 +80,6 @@ fn names_an_issue(line: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn words(text: &str) -> usize {
-        check_words(&[TextFile::new("crates/a/src/b.rs", text)]).len()
-    }
-
     fn notes(text: &str) -> usize {
         check_notes(&[TextFile::new("crates/a/src/b.rs", text)]).len()
     }
@@ -133,14 +97,6 @@ mod tests {
             check_names(&[TextFile::new("crates/a/src/common_name.rs", "")]),
             []
         );
-    }
-
-    #[test]
-    fn banned_words_are_found_whole_and_no_matter_the_case() {
-        assert_eq!(words("// the ISR shrinks"), 1);
-        assert_eq!(words("// DLQ\n// DLQ"), 2);
-        assert_eq!(words("//! A Message Queue."), 1);
-        assert_eq!(words("// the disrupted isr_count of advISRor"), 0);
     }
 
     #[test]

@@ -85,6 +85,14 @@ impl Workspace {
     }
 }
 
+/// Whether a file contains only tests, benchmarks, examples or code for them.
+pub(crate) fn is_test_file(path: &str) -> bool {
+    path.ends_with("_test.rs")
+        || path
+            .split('/')
+            .any(|part| matches!(part, "tests" | "benches" | "examples"))
+}
+
 fn entries(directory: &Path) -> Vec<PathBuf> {
     let listing =
         fs::read_dir(directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display()));

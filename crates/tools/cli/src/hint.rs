@@ -48,7 +48,6 @@ pub(crate) fn about_encryption(message: &str) -> Option<&'static str> {
     found.map(|(_, hint)| *hint)
 }
 
-#[expect(clippy::too_many_lines, reason = "one arm for each code")]
 pub(crate) const fn of(code: ErrorCode) -> Option<&'static str> {
     match code {
         ErrorCode::BatchTooLarge => Some(

@@ -29,7 +29,6 @@ pub(super) struct Introduction<'a> {
 impl CoordinatorState {
     /// Applies a command. A command that is not valid in the current state changes nothing and is rejected in the
     /// outcome.
-    #[expect(clippy::too_many_lines, reason = "each command is one arm")]
     pub fn apply(&mut self, command: &CoordinatorCommand) -> CoordinatorOutcome {
         let effect = match command {
             CoordinatorCommand::Join {

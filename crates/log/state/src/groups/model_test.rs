@@ -96,7 +96,6 @@ fn settlement() -> impl Strategy<Value = Settlement> {
         })
 }
 
-#[expect(clippy::too_many_lines, reason = "one strategy for each command")]
 fn command() -> impl Strategy<Value = CoordinatorCommand> {
     let holding = (partition(), (0_u64..6).prop_map(Generation::new));
     let target = (member(), prop::collection::vec(partition(), 0..4));

@@ -75,7 +75,6 @@ fn command() -> impl Strategy<Value = MetadataCommand> {
     ]
 }
 
-#[expect(clippy::too_many_lines, reason = "one strategy for each command")]
 fn single_command() -> impl Strategy<Value = MetadataCommand> {
     prop_oneof![
         (1_u64..6, lineage(), "[a-z]{0,8}").prop_map(|(id, lineage, host)| {

@@ -26,7 +26,6 @@ use arguments::{AlterArgs, CreateArgs, DeleteArgs};
 pub(crate) use arguments::ConnectorCommand;
 pub(crate) use variables::with_variables;
 
-#[expect(clippy::too_many_lines, reason = "one arm for each command")]
 pub(crate) async fn run(
     command: ConnectorCommand,
     context: Context<'_>,
