@@ -15,7 +15,6 @@ mod database;
 mod expressions;
 mod file;
 mod gaps;
-mod host;
 mod lifecycle;
 pub mod limits;
 mod look_ahead;
@@ -52,7 +51,6 @@ pub use check::{PropertyReport, check, documentation};
 pub use copies::{Copies, enclosable_sql, is_select};
 pub use file::{ConnectorFile, ConnectorFileError, InitialState, PropertyChanges};
 pub use gaps::GapHandling;
-pub use host::{DatabaseHost, TargetServer};
 pub use message::{PropertyErrors, PropertyMessage};
 pub use parse::Parsed;
 pub use pattern::{Expression, NamePattern};
@@ -60,13 +58,12 @@ pub use placeholders::{Placeholder, PlaceholderSource, placeholders, substitute}
 pub use property::{Generation, Importance, Property, PropertyGroup, PropertyKind, Support};
 pub use renaming::Renaming;
 pub use secrets::{HIDDEN, holds_secret, is_secret, shown};
-pub use settings::Lifecycle;
 pub use settings::{
-    BinaryMode, ColumnMask, ColumnRule, ConnectorSettings, CopyMode, Database, DecimalMode,
-    EventFormat, HashedNames, HstoreMode, IntervalMode, KeyColumns, MessageSelection, OnError,
-    OnInvalidOperation, Operation, Outbox, OutboxField, OutboxForm, OutboxPlacement, PlainName,
-    PublicationMode, RetainedLog, RetainedLogAction, Selection, TimeMode, TlsMode, TopicNames,
-    ValueModes,
+    BinaryMode, ColumnMask, ColumnRule, ConnectorSettings, CopyMode, Database, DatabaseHost,
+    DecimalMode, EventFormat, HashedNames, HstoreMode, IntervalMode, KeyColumns, Lifecycle,
+    MessageSelection, OnError, OnInvalidOperation, Operation, Outbox, OutboxField, OutboxForm,
+    OutboxPlacement, PlainName, PublicationMode, RetainedLog, RetainedLogAction, Selection,
+    TargetServer, TimeMode, TlsMode, TopicNames, ValueModes,
 };
 pub use syntax::SyntaxError;
 pub use topic_patterns::TopicPatterns;

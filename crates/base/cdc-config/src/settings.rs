@@ -91,8 +91,8 @@ pub struct PlainName {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Database {
     /// `database.hostname` and `database.port`. Never empty.
-    pub hosts: Vec<crate::DatabaseHost>,
-    pub target: crate::TargetServer,
+    pub hosts: Vec<DatabaseHost>,
+    pub target: TargetServer,
     /// `slot.failover`.
     pub has_failover_slot: bool,
     /// `database.dbname`.
@@ -109,6 +109,25 @@ pub struct Database {
     pub key_password: Option<String>,
     /// `database.channelBinding=require`.
     pub needs_channel_binding: bool,
+}
+
+/// A server of a database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DatabaseHost {
+    /// A host name, or an IP address without brackets.
+    pub name: String,
+    pub port: u16,
+}
+
+/// `database.targetServerType`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TargetServer {
+    /// The primary, or else a standby.
+    Any,
+    Primary,
+    Standby,
+    PreferStandby,
+    ReadOnly,
 }
 
 /// `database.sslmode`, as in PostgreSQL.

@@ -54,10 +54,9 @@ pub use group::{Lag, Leadership, ProposeError, ReplicaProgress};
 pub use node::{GroupKind, GroupSpec, OpenGroupError, Opened, RaftNode};
 pub use node::{LedGroup, ReplicaState};
 pub use partition::{
-    AppendChain, AppendError, AppendTerms, Appended, CompactionError, CompactionPlan, Ends, Fenced,
-    Isolation, Partition, Submitted, Ticket,
+    AppendChain, AppendError, AppendTerms, Appended, CompactionError, CompactionPlan, Ends, Epochs,
+    Fenced, Isolation, Partition, Submitted, Ticket,
 };
-pub use partition::{Backup, Epochs, Tiering};
 pub use peer::{
     ConnectError, Connector, Destination, PeerServer, PeerStream, TcpConnector, WallClock,
 };

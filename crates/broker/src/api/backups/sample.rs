@@ -5,8 +5,8 @@ use std::time::Duration;
 use flotilla_protocol::internal::v1::replica_sample::State;
 use flotilla_protocol::internal::v1::{ReplicaSample, SampleRequest, SampleResponse, SampleStep};
 use flotilla_protocol::{ApiError, v1};
-use flotilla_raft::{Backup, Coordinator};
-use flotilla_state::partition::{PartitionState, saved_tables};
+use flotilla_raft::Coordinator;
+use flotilla_state::partition::PartitionState;
 use flotilla_types::Timestamp;
 use futures::FutureExt;
 use futures::future::join_all;
@@ -87,7 +87,7 @@ async fn sample_partitions(node: &Node, step: SampleStep) -> Vec<ReplicaSample> 
         let term = partition.leadership().epoch.get();
         let is_settled = succeeds_at_once(partition.wait_settled());
         let cut = is_settled
-            .then(|| Backup(&partition).look(|state, applied| describe(state, applied, now)));
+            .then(|| partition.with_applied(|state, applied| describe(state, applied, now)));
         samples.push(ReplicaSample {
             raft_group: partition.raft_group().get(),
             term,
@@ -111,7 +111,7 @@ fn describe(state: &PartitionState, applied: u64, now: Timestamp) -> v1::Partiti
         open_transactions: open
             .map(|(producer, open)| (producer.get(), open.first_offset.get()))
             .collect(),
-        tables: saved_tables(state, now).into(),
+        tables: state.saved_tables(now).into(),
     }
 }
 

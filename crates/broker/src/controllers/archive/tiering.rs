@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use flotilla_archive::{ArchiveError, Point, final_end, saved_in};
 use flotilla_config::{LocalRetention, TopicConfig};
-use flotilla_raft::{Partition, Tiering};
+use flotilla_raft::Partition;
 use flotilla_state::metadata::{Restore, Topic};
 use flotilla_types::{Offset, PartitionId, Timestamp};
 use tokio::time::{sleep, timeout};
@@ -64,7 +64,7 @@ async fn offload_all(api: &Api, started: Timestamp) -> Result<(), String> {
         let local = LocalRetention::new(local.ms, if is_pressed { Some(0) } else { local.bytes });
         let ends = timeout(
             STEP_TIMEOUT,
-            Tiering(&partition).due_ends(node.now_at_least(), local),
+            partition.due_offload_ends(node.now_at_least(), local),
         )
         .await;
         due.extend(
@@ -105,7 +105,7 @@ async fn offload(
     partition: &Partition,
     ends: &[Offset],
 ) {
-    let local_start = Tiering(partition).offloaded().end.get();
+    let local_start = partition.offloaded().end.get();
     let saved = saved_in(point, id).filter(|saved| {
         saved
             .index
@@ -117,15 +117,14 @@ async fn offload(
         .rfind(|end| saved.is_some_and(|saved| end.get() <= final_end(saved)))
     {
         // The next round repeats it.
-        let _ = timeout(STEP_TIMEOUT, Tiering(partition).offload(*end, node.now())).await;
+        let _ = timeout(STEP_TIMEOUT, partition.offload(*end, node.now())).await;
     }
 }
 
 async fn expire_all(node: &Node) -> Result<(), String> {
     let (state, mut surplus_ends, mut result) = (node.state(), HashMap::new(), Ok(()));
     for (id, partition, config) in led_partitions(node) {
-        if Tiering(&partition).offloaded().is_empty()
-            || state.topic(id.topic).is_none_or(Restore::is_hidden)
+        if partition.offloaded().is_empty() || state.topic(id.topic).is_none_or(Restore::is_hidden)
         {
             continue;
         }
@@ -158,10 +157,7 @@ async fn expire(
     partition: &Partition,
     config: TopicConfig,
 ) -> Result<Vec<(u64, Offset)>, ArchiveError> {
-    let (origin, offloaded) = (
-        node.state().origin(),
-        numbers(&Tiering(partition).offloaded()),
-    );
+    let (origin, offloaded) = (node.state().origin(), numbers(&partition.offloaded()));
     let point = archive.reader.point(origin, |_| true).await?;
     let saved_start = saved_in(&point, id).and_then(|saved| Some(saved.cut.as_ref()?.log_start));
     // The survivor of a lost majority may have missed a deletion that the archive has seen.
@@ -178,7 +174,7 @@ async fn expire(
         let Some(bytes) = config.retention_bytes() else {
             break;
         };
-        let archived = bytes.saturating_sub(Tiering(partition).local_bytes());
+        let archived = bytes.saturating_sub(partition.local_bytes());
         ends.push((
             bytes,
             Offset::new(

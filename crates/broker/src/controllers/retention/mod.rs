@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_config::TopicConfig;
-use flotilla_raft::{Partition, Tiering};
+use flotilla_raft::Partition;
 use flotilla_state::metadata::FormatLevel;
 use flotilla_types::PartitionId;
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -50,7 +50,7 @@ async fn check_all(node: &Node, jobs: &JobService) {
     let mut surpluses = Vec::new();
     for (id, partition, mut config) in led_partitions(node) {
         led_count += 1;
-        if subscribed.has(id.topic) || !Tiering(&partition).offloaded().is_empty() {
+        if subscribed.has(id.topic) || !partition.offloaded().is_empty() {
             surpluses.extend(Surplus::of(node, id, &partition, config));
             config.retention_bytes = None;
         }

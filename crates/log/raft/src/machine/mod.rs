@@ -8,7 +8,6 @@ mod aborts;
 mod applied;
 mod opening;
 mod partition;
-mod places;
 mod replay;
 mod small;
 
@@ -22,8 +21,7 @@ use openraft::entry::RaftPayload;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 
 pub(crate) use aborts::PurgeCount;
-pub(crate) use partition::{PartitionCell, Published};
-pub(crate) use places::{IndexBound, OldestKept, Place};
+pub(crate) use partition::{IndexBound, OldestKept, PartitionCell, Place, Published};
 pub use replay::StoredRecords;
 pub(crate) use replay::{Replayed, replay_partition, replay_small};
 pub(crate) use small::{CoordinatorCell, MetadataCell};

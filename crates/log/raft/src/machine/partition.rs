@@ -20,7 +20,6 @@ use super::applied::{Inner, Unsaved};
 use super::opening::{
     checkpoint_of_purged, finish_installation, load_rejected, load_rewritten, require_log,
 };
-use super::places::{IndexBound, OldestKept, Place};
 use super::{read_row, stored_membership};
 use crate::archive::Archive;
 use crate::blocking::blocking;
@@ -77,6 +76,37 @@ enum Saving {
     Allowed,
     /// The replica is closed. Its rows may already belong to a later generation of the group.
     Ended,
+}
+
+/// The first batch of a log that was appended at a certain time or later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct OldestKept {
+    /// The requested time.
+    pub(crate) bound: Timestamp,
+    pub(crate) offset: Offset,
+    /// The batch is at this index or after it.
+    pub(crate) index: LogIndex,
+    /// `None` if there is no such batch yet.
+    pub(crate) appended_at: Option<Timestamp>,
+}
+
+/// Where the records at an offset are that a finished run has left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub(crate) run: u64,
+    /// The entry with these records. `None` if none are left.
+    pub(crate) index: Option<LogIndex>,
+    /// The offset after the records of this entry.
+    pub(crate) end: Offset,
+}
+
+/// Where the search for an offset starts: at this index or after it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IndexBound {
+    /// Known from memory.
+    At(LogIndex),
+    /// The row at or before the offset must be read from storage.
+    Stored,
 }
 
 impl PartitionCell {

@@ -5,6 +5,7 @@ mod allowance;
 mod bootstrap;
 mod departure;
 mod exclusion_rows;
+mod handover;
 mod identity;
 mod maintenance;
 mod peers;
@@ -14,9 +15,7 @@ mod recent_writes;
 mod replacement;
 mod replication;
 mod silence;
-mod strained_disk;
 mod timers;
-mod wrong_clock;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;

@@ -1,4 +1,4 @@
-//! Reads a partition for a backup, and fills a new one from a backup.
+//! Reads a partition for a backup, and fills a new one from a backup. Restores need format level 2.
 
 use std::ops::Range;
 
@@ -18,10 +18,6 @@ use crate::positions::ReadError;
 /// Number of restored batches that are proposed together.
 const PROPOSALS_MAX: usize = 512;
 
-/// A partition, as backups see it. Restores need format level 2.
-#[derive(Clone, Copy)]
-pub struct Backup<'a>(pub &'a Partition);
-
 /// The leader epochs of restored batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Epochs {
@@ -30,22 +26,22 @@ pub enum Epochs {
     Current,
 }
 
-impl<'a> Backup<'a> {
+impl Partition {
     /// Calls `at` with the state and the index of its last entry. No entry is applied meanwhile, so it must be short.
-    pub fn look<T>(self, at: impl FnOnce(&PartitionState, u64) -> T) -> T {
-        self.0.cell.with_applied(at)
+    pub fn with_applied<T>(&self, at: impl FnOnce(&PartitionState, u64) -> T) -> T {
+        self.cell.with_applied(at)
     }
 
     /// The next batches of the range that are neither aborted nor deleted.
-    pub fn read(
-        self,
+    pub fn read_committed_batches(
+        &self,
         offsets: Range<Offset>,
-    ) -> BoxFuture<'a, Result<CommittedBatches, ReadError>> {
+    ) -> BoxFuture<'_, Result<CommittedBatches, ReadError>> {
         Box::pin(async move {
-            self.0.require_complete()?;
-            let mut source = Source::new(&self.0.group.log, &self.0.cell, offsets);
+            self.require_complete()?;
+            let mut source = Source::new(&self.group.log, &self.cell, offsets);
             let batches = source.next().await;
-            self.0.require_complete()?;
+            self.require_complete()?;
             Ok(CommittedBatches {
                 batches: batches?,
                 next_offset: source.offset,
@@ -54,17 +50,17 @@ impl<'a> Backup<'a> {
     }
 
     /// Appends the batches that follow `from` in the backup, with their append times. It can be repeated after any error.
-    pub fn restore(
-        self,
+    pub fn restore<'a>(
+        &'a self,
         mut from: Offset,
         batches: &'a [(Timestamp, RecordBatch)],
         epochs: Epochs,
     ) -> BoxFuture<'a, Result<(), AppendError>> {
         Box::pin(async move {
-            let (group, _turn) = (&self.0.group, self.0.appender.order.lock().await);
-            let (term, end) = (group.require_leading()?, || {
-                self.0.cell.with_state(PartitionState::next_offset)
-            });
+            let group = &self.group;
+            let _turn = self.appender.order.lock().await;
+            let term = group.require_leading()?;
+            let end = || self.cell.with_state(PartitionState::next_offset);
             for batches in batches.chunks(PROPOSALS_MAX) {
                 let mut outcomes = Vec::new();
                 for (appended_at, batch) in batches {
@@ -99,18 +95,17 @@ impl<'a> Backup<'a> {
     }
 
     /// Proposes [`ArchiveCommand::EndRestore`], unless an earlier attempt has moved the end of the partition.
-    pub async fn end_restore(self, command: ArchiveCommand) -> Result<(), AppendError> {
-        let present = self.0.cell.with_state(PartitionState::next_offset).get();
+    pub async fn end_restore(&self, command: ArchiveCommand) -> Result<(), AppendError> {
+        let present = self.cell.with_state(PartitionState::next_offset).get();
         if matches!(command, ArchiveCommand::EndRestore { from, end, .. } if from < end && end == present)
         {
             return Ok(());
         }
-        self.0
-            .propose_command(
-                &PartitionCommand::Archive(command),
-                Timestamp::from_millis(0),
-            )
-            .await
-            .map(drop)
+        self.propose_command(
+            &PartitionCommand::Archive(command),
+            Timestamp::from_millis(0),
+        )
+        .await
+        .map(drop)
     }
 }

@@ -12,7 +12,6 @@
 mod backup;
 mod chain;
 mod compaction;
-mod extra;
 mod fencing;
 mod isolation;
 mod ledger;
@@ -37,18 +36,16 @@ use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, Term, Timestamp};
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
-pub use self::backup::{Backup, Epochs};
+pub use self::backup::Epochs;
 pub use self::chain::AppendChain;
 pub use self::compaction::{CompactionError, CompactionPlan};
-use self::extra::Extra;
 pub use self::fencing::Fenced;
 pub use self::isolation::{Ends, Isolation};
 use self::ledger::{Ledger, PendingProposal};
 pub use self::terms::AppendTerms;
-use self::terms::Step;
+use self::terms::{Extra, Step};
 use self::ticket::{Accepted, appended};
 pub use self::ticket::{Appended, Submitted, Ticket};
-pub use self::tiering::Tiering;
 use crate::group::{Group, Leadership, ProposeError, ReplicaProgress};
 use crate::machine::{PartitionCell, Published};
 use crate::opaque::Opaque;

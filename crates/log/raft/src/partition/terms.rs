@@ -1,14 +1,14 @@
 //! What a sender asks for beside the append of its batch, and what the appender must therefore do next.
 
+use bytes::Bytes;
 use flotilla_batch::RecordBatch;
 use flotilla_state::partition::{
-    Admission, FirstBatchRule, FirstSequence, PartitionState, PendingBatches, Rejection,
-    TransactionAdmission,
+    Admission, FirstBatchRule, FirstSequence, IdentifiedRecord, PartitionState, PendingBatches,
+    Rejection, Stamp, TransactionAdmission, encode_append, encode_identified_append,
+    encode_positioned_append, encode_resumed_append, encode_transactional_append,
 };
 use flotilla_state::transaction::TransactionNumber;
 use flotilla_types::{Defect, Offset, SourcePosition};
-
-use super::extra::Extra;
 
 /// The terms on which a batch is appended.
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,6 +38,19 @@ pub(super) enum Step<'a> {
     /// The applied state contradicts the condition. That counts only if the state is known to be current.
     Unexpected(Rejection),
     Refuse(Rejection),
+}
+
+/// What is stored in the same entry as a batch.
+#[derive(Clone, Copy)]
+pub(super) enum Extra<'a> {
+    None,
+    /// Message IDs, and for how many milliseconds they are remembered.
+    Ids(u32, &'a [IdentifiedRecord]),
+    Position(&'a SourcePosition),
+    /// That the producer may start at any sequence.
+    Resumed,
+    /// The transaction of the batch, and the sequences at which its producer may start.
+    Transaction(TransactionNumber, FirstSequence),
 }
 
 impl<'a> AppendTerms<'a> {
@@ -86,6 +99,23 @@ impl<'a> AppendTerms<'a> {
             None => self.position.map_or(Extra::None, Extra::Position),
         };
         Step::Propose(base_offset, extra)
+    }
+}
+
+impl Extra<'_> {
+    /// The payload of the entry.
+    pub(super) fn encode(self, batch: &RecordBatch, stamp: Stamp) -> Bytes {
+        match self {
+            Self::None => encode_append(batch, stamp),
+            Self::Resumed => encode_resumed_append(batch, stamp),
+            Self::Transaction(number, first) => {
+                encode_transactional_append(batch, stamp, number, first)
+            }
+            Self::Ids(window_ms, records) => {
+                encode_identified_append(batch, stamp, window_ms, records)
+            }
+            Self::Position(position) => encode_positioned_append(batch, stamp, position),
+        }
     }
 }
 

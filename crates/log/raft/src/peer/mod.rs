@@ -22,7 +22,6 @@ mod connector;
 mod frame;
 mod hello;
 mod incoming_appends;
-mod incoming_snapshot;
 mod inquiry;
 mod link;
 mod message;

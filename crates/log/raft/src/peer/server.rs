@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::BytesMut;
 use flotilla_state::limits::NODE_REPLICAS_MAX;
 use flotilla_storage::Storage;
 use flotilla_types::{NodeId, RaftGroupId};
@@ -19,7 +20,6 @@ use super::connection::{WRITE_DELAY, WriteBatcher};
 use super::frame::{Frame, FrameKind};
 use super::hello::Credentials;
 use super::incoming_appends::{IncomingAppends, note_leader};
-use super::incoming_snapshot::IncomingSnapshot;
 use super::link::Links;
 use super::message::{
     Reply, RequestError, decode_append, decode_claims, decode_snapshot_head, decode_transfer,
@@ -32,7 +32,7 @@ use crate::codec::DecodeError;
 use crate::disk_strain::has_strained_disk;
 use crate::group::{Group, UNCONFIRMED_MAX};
 use crate::replica::{GroupTable, Replica};
-use crate::type_config::{RaftLogId, TypeConfig};
+use crate::type_config::{RaftLogId, Snapshot, SnapshotData, SnapshotMeta, TypeConfig, Vote};
 
 /// With this many requests in progress on the control connection, further heartbeats and pre-votes are refused. Their
 /// responses would be too late, and the peer repeats them anyway.
@@ -476,6 +476,37 @@ impl Connection {
             self.tasks.spawn(async move {
                 let _ = responses.send(reply).await;
             });
+        }
+    }
+}
+
+/// A snapshot that has not been received completely yet.
+struct IncomingSnapshot {
+    group: RaftGroupId,
+    vote: Vote,
+    meta: SnapshotMeta,
+    image: BytesMut,
+}
+
+impl IncomingSnapshot {
+    fn new(group: RaftGroupId, vote: Vote, meta: SnapshotMeta) -> Self {
+        Self {
+            group,
+            vote,
+            meta,
+            image: BytesMut::new(),
+        }
+    }
+
+    /// Installs the snapshot in the replica. Called when all pieces were received.
+    async fn install(self, group: &Group) -> Reply {
+        let snapshot = Snapshot {
+            meta: self.meta,
+            snapshot: SnapshotData::new(self.image.freeze()),
+        };
+        match group.raft.install_full_snapshot(self.vote, snapshot).await {
+            Ok(installed) => Reply::HigherVote(installed.vote),
+            Err(_) => Reply::Refused(RequestError::Stopped),
         }
     }
 }

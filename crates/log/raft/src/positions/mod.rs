@@ -6,7 +6,6 @@
 
 pub(crate) mod archived;
 mod compacted;
-mod first_record;
 mod scan;
 mod walk;
 
@@ -22,7 +21,6 @@ use flotilla_types::{LogIndex, Offset, Timestamp};
 pub(crate) use self::archived::{log_start, read};
 pub(crate) use self::compacted::batches_at;
 use self::compacted::first_kept;
-pub(crate) use self::first_record::first_record;
 use self::scan::Scan;
 pub(crate) use self::scan::batch_of;
 use self::walk::Walk;
@@ -441,4 +439,41 @@ pub(crate) async fn read_entries(
     let read = blocking(move || log.read_at_least(range, bytes));
     let entries: Result<_, StorageError> = read.await.map_err(io::Error::other)?;
     entries.map_err(io::Error::other)
+}
+
+/// The first record from `offset` on, and when it was appended. `None` if no record is left.
+pub(crate) async fn first_record(
+    log: &GroupLog,
+    cell: &PartitionCell,
+    mut offset: Offset,
+) -> Result<Option<(Offset, Timestamp)>, ReadError> {
+    offset = offset.max(cell.published().log_start);
+    while let Some(read) = archived::batches(log, cell, offset, 1).await? {
+        if let Some(first) = read.batches.first() {
+            return Ok(Some((
+                first.batch.base_offset().max(offset),
+                first.appended_at,
+            )));
+        }
+        offset = read.next_offset;
+    }
+    let (published, ever) = (cell.published(), Timestamp::from_millis(0));
+    let offset = match first_kept(log, cell, offset.max(published.log_start), ever).await? {
+        Ok(kept) => return Ok(kept.appended_at.map(|time| (kept.offset, time))),
+        Err(offset) => offset,
+    };
+    let Some(applied) = published
+        .applied
+        .filter(|_| offset < published.high_watermark)
+    else {
+        return Ok(None);
+    };
+    let index = find(log, cell, offset).await.map_err(ReadError::Storage)?;
+    let mut walk = Walk { index, offset };
+    while walk.index <= applied {
+        if let Some(kept) = walk.advance(log, cell, applied, ever).await? {
+            return Ok(kept.appended_at.map(|time| (kept.offset, time)));
+        }
+    }
+    Ok(None)
 }

@@ -28,7 +28,6 @@ mod outcome;
 mod owners;
 mod producers;
 mod retention;
-mod rewrite_body;
 mod state;
 mod transactions;
 
@@ -54,7 +53,7 @@ mod state_test;
 mod test_batches;
 
 pub use admission::{Admission, FirstBatchRule, IdAdmission, PendingBatches, TransactionAdmission};
-pub use archive::{ArchiveCommand, RestoredAppend, saved_tables};
+pub use archive::{ArchiveCommand, RestoredAppend};
 pub use checkpoint::Checkpoint;
 pub use command::{
     Append, IdentifiedAppend, PartitionCommand, PositionedAppend, Rewrite, RewrittenBatch, Stamp,

@@ -14,7 +14,6 @@
 use flotilla_config::{LocalRetention, TopicConfig};
 use flotilla_types::{LogIndex, Offset, Timestamp};
 
-use super::archive::can_offload;
 use super::{Checkpoint, PartitionCommand, PartitionState};
 
 /// The next step of retention.
@@ -79,14 +78,14 @@ impl PartitionState {
             let is_old = local
                 .ms
                 .is_some_and(|ms| checkpoint.appended_at < now.minus_millis(ms));
-            can_offload(self) && (is_old || local.bytes.is_some_and(|bytes| remaining >= bytes))
+            self.can_offload() && (is_old || local.bytes.is_some_and(|bytes| remaining >= bytes))
         });
         due.map(|checkpoint| checkpoint.end_offset).collect()
     }
 
     /// Whether the open interval must be closed, because all its records are too old for the disks.
     pub fn is_open_interval_offloadable(&self, now: Timestamp, local: LocalRetention) -> bool {
-        let open = self.open.zip(local.ms).filter(|_| can_offload(self));
+        let open = self.open.zip(local.ms).filter(|_| self.can_offload());
         open.is_some_and(|(open, ms)| open.appended_at < now.minus_millis(ms))
     }
 

@@ -10,7 +10,6 @@ mod ledger;
 mod letters;
 mod lost_messages;
 mod open_message;
-mod redrive_body;
 
 use flotilla_client::admin::SubscriptionDescription;
 use flotilla_client::{Client, ClientError, ProducerOwner, TopicName};

@@ -6,7 +6,7 @@ use flotilla_batch::RecordBatch;
 use flotilla_local::{LogOffsets, PartitionReader, ReadLimits, ReadResult};
 use flotilla_net::memory::{Lease, budget};
 use flotilla_protocol::ApiError;
-use flotilla_raft::{Batches, Cursor, Ends, Isolation, Leadership, Partition, Tiering};
+use flotilla_raft::{Batches, Cursor, Ends, Isolation, Leadership, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::Offset;
@@ -137,16 +137,15 @@ impl LocalReader {
     }
 
     fn is_in_archive(&self) -> bool {
-        Tiering(&self.partition)
-            .offloaded()
-            .contains(&self.position)
+        self.partition.offloaded().contains(&self.position)
     }
 
     /// Starts the download of the next batches if they need one. The caller's other partitions must not wait for it.
     fn awaits_archive(&mut self) -> Result<bool, ApiError> {
         if self.download.is_none() && self.is_in_archive() {
             self.ahead = None;
-            let mut download = Tiering(&self.partition)
+            let mut download = self
+                .partition
                 .download(self.position)
                 .map_err(errors::from_read);
             if let Some(done) = unconstrained(&mut download).now_or_never() {

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::newest::NewestOffsets;
 use super::source::Source;
-use super::{AppendError, Partition, Tiering};
+use super::{AppendError, Partition};
 use crate::blocking::blocking;
 use crate::group::ProposeError;
 use crate::positions;
@@ -85,7 +85,7 @@ impl Partition {
     /// Whether this replica lacks records that compaction has moved, because it has not received them yet, or cannot tell yet
     /// whether those before its log were deleted or moved to the archive.
     pub fn lacks_records(&self) -> bool {
-        self.cell.lacks_records() || self.cell.archive.is_some() && Tiering(self).is_start_unknown()
+        self.cell.lacks_records() || self.cell.archive.is_some() && self.is_start_unknown()
     }
 
     /// Removes records with a newer record of the same key, and old tombstones. Only the leader can do this. The call takes

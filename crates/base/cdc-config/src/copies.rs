@@ -1,4 +1,30 @@
-//! Checks SQL of the user that becomes a part of the queries of a copy.
+//! Which rows are copied, and under which name partitions are captured.
+
+use std::collections::BTreeMap;
+
+use crate::pattern::NamePattern;
+
+#[derive(Clone, Debug, Default)]
+pub struct Copies {
+    /// `snapshot.include.collection.list`.
+    pub(crate) tables: Option<NamePattern>,
+    /// `snapshot.select.statement.overrides`, by `schema.table`.
+    pub(crate) statements: BTreeMap<String, String>,
+    /// `publish.via.partition.root`, if it is set.
+    pub via_partition_root: Option<bool>,
+}
+
+impl Copies {
+    /// Whether a table, as in `public.orders`, is copied without a request.
+    pub fn includes(&self, table: &str) -> bool {
+        self.tables.as_ref().is_none_or(|list| list.matches(table))
+    }
+
+    /// The `SELECT` that the copy of a table uses.
+    pub fn statement(&self, table: &str) -> Option<&str> {
+        self.statements.get(table).map(String::as_str)
+    }
+}
 
 /// Whether SQL is a query, and not a condition.
 pub fn is_select(sql: &str) -> bool {

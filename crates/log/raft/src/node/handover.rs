@@ -1,6 +1,6 @@
-//! Transfers leadership away from a node whose disk is slow or has no space for records.
+//! Transfers leadership away from a node whose disk is slow or has no space for records, or whose clock is wrong.
 //!
-//! As a follower, such a node does not delay writes, because the other replicas are a majority without it. As a
+//! As a follower, a node with such a disk does not delay writes, because the other replicas are a majority without it. As a
 //! leader it delays them, because it must write entries itself before it can continue, and producers wait for space
 //! that other nodes have. Therefore the node transfers its leaderships. It reports its condition in its responses
 //! to pings, and no leadership is transferred back until its disk has been fast enough for a while. If the disks of
@@ -44,6 +44,20 @@ impl RaftNode {
                 no_room_s,
                 handed_over,
                 "the disk is slow or full: transferred partition leaderships to other nodes"
+            );
+        }
+    }
+
+    /// Transfers the leaderships of this node while the other nodes agree on a different time. See `Clocks`.
+    pub(super) async fn check_clock(&self) {
+        if !self.links.clocks.is_off() {
+            return;
+        }
+        let handed_over = self.transfer_to_healthy_peers().await;
+        if handed_over > 0 {
+            tracing::warn!(
+                handed_over,
+                "the clock of this node is wrong: transferred partition leaderships to other nodes"
             );
         }
     }

@@ -68,13 +68,13 @@ fn offloading_purges_the_log_and_keeps_the_log_start() {
 fn restored_partition_knows_the_recent_message_ids() {
     let (mut old, mut new) = (Replica::new(), Replica::new());
     let _ = old.append_identified(&["a"], 1_000, millis(5));
-    assert!(saved_tables(&old.state, millis(2_000)).is_empty());
+    assert!(old.state.saved_tables(millis(2_000)).is_empty());
     let end = ArchiveCommand::EndRestore {
         from: 0,
         end: 1,
         log_start: 0,
         local_start: 1,
-        tables: saved_tables(&old.state, millis(6)),
+        tables: old.state.saved_tables(millis(6)),
     };
     assert!(apply(&mut new, &PartitionCommand::Archive(end)));
     let _ = new.append_identified(&["a"], 1_000, millis(7));

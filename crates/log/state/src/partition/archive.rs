@@ -7,9 +7,6 @@
 //!
 //! The archive has its own index, so the state needs only the local start offset.
 
-#[cfg(test)]
-mod rules_test;
-
 use bytes::{Buf, Bytes};
 use flotilla_batch::RecordBatch;
 use flotilla_types::{LogIndex, Offset, Timestamp};
@@ -36,7 +33,7 @@ pub enum ArchiveCommand {
         log_start: u64,
         #[n(3)]
         local_start: u64,
-        /// The result of [`saved_tables`].
+        /// The result of [`PartitionState::saved_tables`].
         #[cbor(n(4), with = "minicbor::bytes")]
         tables: Vec<u8>,
     },
@@ -86,7 +83,7 @@ impl RestoredAppend {
 impl ArchiveCommand {
     pub(super) fn apply(&self, state: &mut PartitionState, changes: &mut Vec<Change>) -> Outcome {
         match self {
-            Self::Offload(end) if can_offload(state) && *end <= state.stable_offset().get() => {
+            Self::Offload(end) if state.can_offload() && *end <= state.stable_offset().get() => {
                 state.offloaded_end = state.offloaded_end.max(Offset::new(*end));
                 state.forget_purged_checkpoints();
                 Outcome::Trimmed {
@@ -124,35 +121,35 @@ impl ArchiveCommand {
     }
 }
 
-/// The source positions and the newest message IDs, for a backup. Empty if there are none.
-///
-/// Producers are left out. One that outlives its cluster has a later sequence than the backup, and can continue only if it is unknown.
-pub fn saved_tables(state: &PartitionState, now: Timestamp) -> Vec<u8> {
-    let mut saved = PartitionState {
-        now: state.now,
-        next_offset: state.next_offset,
-        owners: state.owners.clone(),
-        ..PartitionState::new()
-    };
-    saved.message_ids.window_ms = state.message_ids.window_ms;
-    let (ids, oldest) = (
-        state.message_ids.iter(),
-        now.minus_millis(state.message_ids.window_ms.into()),
-    );
-    let surplus = ids.len().saturating_sub(SAVED_MESSAGE_IDS_MAX);
-    for (id, remembered) in ids
-        .skip(surplus)
-        .filter(|(_, remembered)| remembered.appended_at >= oldest)
-    {
-        saved.message_ids.remember(*id, *remembered);
+impl PartitionState {
+    /// The source positions and the newest message IDs, for a backup. Empty if there are none.
+    ///
+    /// Producers are left out. One that outlives its cluster has a later sequence than the backup, and can continue only if it is unknown.
+    pub fn saved_tables(&self, now: Timestamp) -> Vec<u8> {
+        let mut saved = Self {
+            now: self.now,
+            next_offset: self.next_offset,
+            owners: self.owners.clone(),
+            ..Self::new()
+        };
+        saved.message_ids.window_ms = self.message_ids.window_ms;
+        let ids = self.message_ids.iter();
+        let oldest = now.minus_millis(self.message_ids.window_ms.into());
+        let surplus = ids.len().saturating_sub(SAVED_MESSAGE_IDS_MAX);
+        for (id, remembered) in ids
+            .skip(surplus)
+            .filter(|(_, remembered)| remembered.appended_at >= oldest)
+        {
+            saved.message_ids.remember(*id, *remembered);
+        }
+        let is_empty = saved.message_ids.iter().len() == 0 && saved.owners.iter().next().is_none();
+        if is_empty { Vec::new() } else { saved.encode() }
     }
-    let is_empty = saved.message_ids.iter().len() == 0 && saved.owners.iter().next().is_none();
-    if is_empty { Vec::new() } else { saved.encode() }
-}
 
-/// Compaction moves older records into later entries, which have no checkpoints between them.
-pub(super) fn can_offload(state: &PartitionState) -> bool {
-    state.compacted().is_none() && state.compaction_run().is_none()
+    /// Compaction moves older records into later entries, which have no checkpoints between them.
+    pub(super) fn can_offload(&self) -> bool {
+        self.compacted().is_none() && self.compaction_run().is_none()
+    }
 }
 
 fn mismatch(state: &PartitionState) -> Outcome {
@@ -160,3 +157,7 @@ fn mismatch(state: &PartitionState) -> Outcome {
         expected: state.next_offset,
     })
 }
+
+#[cfg(test)]
+#[path = "archive_test.rs"]
+mod tests;
