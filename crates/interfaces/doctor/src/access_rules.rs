@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_client::InternalUse;
+use flotilla_client::internal::InternalUse;
 use flotilla_types::internal_names::PREFIX;
 
 use crate::findings::{Findings, Severity};

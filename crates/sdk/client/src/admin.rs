@@ -39,7 +39,7 @@ pub use crate::administration::{
     ReplicatedGroup, Replication, StopCheck, StopObstacle, StopObstacleKind,
 };
 #[doc(hidden)]
-pub use crate::administration::{KafkaNode, NearReplicas, Owned, TopicSettings};
+pub use crate::administration::{KafkaNode, Owned, TopicSettings};
 pub use crate::administration::{
     MovedOffset, RecordLoss, RecoveredPartition, Recovery, TopicRecoveries,
 };

@@ -6,9 +6,10 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use flotilla_protocol::{FetchResponses, OffsetSpec, v1};
 use flotilla_types::{Offset, PartitionIndex, TopicName};
+use futures::future::BoxFuture;
 
 use crate::channels::read_status;
-use crate::core::Core;
+use crate::core::{Core, copies};
 use crate::{ClientError, NodeChannel, fetch};
 
 /// Timeout for the node to open the partition.
@@ -56,24 +57,30 @@ impl StoredBatches {
 }
 
 impl BatchReader {
-    pub(crate) async fn open(core: &Core, query: &BatchQuery) -> Result<Self, ClientError> {
-        let send = |channel: NodeChannel, _| async move {
-            let request = v1::FetchRequest {
-                topic: query.topic.to_string(),
-                partition: query.partition.get(),
-                start: Some(OffsetSpec::Offset(query.start).into()),
-                max_bytes: u32::try_from(query.bytes_max).unwrap_or(u32::MAX),
-                max_records: (query.bytes_max == 0).then_some(0),
-                // Otherwise the node would first ask a majority for the end of the log.
-                follow: true,
-                no_forward: true,
-                accepts_gaps: true,
-                ..v1::FetchRequest::default()
+    pub(crate) fn open<'a>(
+        core: &'a Core,
+        query: &'a BatchQuery,
+    ) -> BoxFuture<'a, Result<Self, ClientError>> {
+        Box::pin(async move {
+            let send = |channel: NodeChannel, _| async move {
+                let request = v1::FetchRequest {
+                    topic: query.topic.to_string(),
+                    partition: query.partition.get(),
+                    start: Some(OffsetSpec::Offset(query.start).into()),
+                    max_bytes: u32::try_from(query.bytes_max).unwrap_or(u32::MAX),
+                    max_records: (query.bytes_max == 0).then_some(0),
+                    // Otherwise the node would first ask a majority for the end of the log.
+                    follow: true,
+                    no_forward: true,
+                    accepts_gaps: true,
+                    ..v1::FetchRequest::default()
+                };
+                fetch::open(channel.paced_by_interface(), &request).await
             };
-            fetch::open(channel.paced_by_interface(), &request).await
-        };
-        let responses = core.attempt_nth(0, OPEN_TIMEOUT, &send).await?;
-        Ok(Self { responses })
+            let address = core.nth_address(0);
+            let responses = copies::accept(core.send_once(&address, OPEN_TIMEOUT, &send).await?);
+            Ok(Self { responses })
+        })
     }
 
     /// The first call returns what there is. Later ones wait some seconds for new batches. Fails if the node knows no leader.

@@ -7,9 +7,7 @@ use crate::channels::{self, ChannelFactory};
 use crate::conditional_append;
 use crate::core::Core;
 use crate::fetch;
-use crate::kafka_admin::KafkaAdmin;
 use crate::kafka_groups::KafkaGroups;
-use crate::kafka_transactions::KafkaTransactions;
 use crate::node_channel::Caller;
 use crate::scheduled::{self, ScheduleOutcome, When};
 use crate::transactions::{self, Committed, Transaction, Transactions};
@@ -24,7 +22,7 @@ use crate::{
 /// A connection to a cluster. Cheap to clone. Clones share connections and cached metadata.
 #[derive(Clone, Debug)]
 pub struct Client {
-    core: Arc<Core>,
+    pub(crate) core: Arc<Core>,
 }
 
 impl Client {
@@ -57,12 +55,6 @@ impl Client {
     #[must_use]
     pub fn on_behalf_of(&self, principal: Principal) -> Self {
         self.acting_as(Caller::Principal(principal), self.core.config.clone())
-    }
-
-    /// The account of the caller in the node's pool for computations.
-    #[doc(hidden)]
-    pub fn compute_share(&self) -> flotilla_compute::Share {
-        self.core.channels.compute_share()
     }
 
     /// Returns a client that uses the same connections with other credentials, for example with the token of the
@@ -154,22 +146,6 @@ impl Client {
     #[doc(hidden)]
     pub fn kafka_groups(&self) -> KafkaGroups {
         KafkaGroups {
-            core: Arc::clone(&self.core),
-        }
-    }
-
-    /// Returns the handle for transactions of Kafka's clients. Only for interfaces of a node.
-    #[doc(hidden)]
-    pub fn kafka_transactions(&self) -> KafkaTransactions {
-        KafkaTransactions {
-            core: Arc::clone(&self.core),
-        }
-    }
-
-    /// Only for the Kafka interface of a node.
-    #[doc(hidden)]
-    pub fn kafka_admin(&self) -> KafkaAdmin {
-        KafkaAdmin {
             core: Arc::clone(&self.core),
         }
     }

@@ -2,35 +2,38 @@
 
 use flotilla_protocol::ApiError;
 use flotilla_types::{ErrorCode, Offset, PartitionIndex};
+use futures::future::BoxFuture;
 
 use crate::core::Core;
 use crate::publish::send;
 use crate::{ClientError, PartitionName, ProducerRecord, Publication, Published};
 
-pub(crate) async fn append_at(
+pub(crate) fn append_at(
     core: &Core,
     expected: Offset,
     records: Vec<ProducerRecord>,
-) -> Result<Vec<Published>, ClientError> {
-    core.config.check_credentials()?;
-    let PartitionName { topic, partition } = common_partition(core, &records).await?;
-    let count = records.len() as u64;
-    let publications = records.into_iter().map(Publication::new).collect();
-    let response = send(core, &topic, partition, publications, Some(expected)).await?;
-    if response.base_offset != expected.get() {
-        let message = format!(
-            "a node of an earlier release has ignored the expected offset, and has stored the records at offset {}: \
+) -> BoxFuture<'_, Result<Vec<Published>, ClientError>> {
+    Box::pin(async move {
+        core.config.check_credentials()?;
+        let PartitionName { topic, partition } = common_partition(core, &records).await?;
+        let count = records.len() as u64;
+        let publications = records.into_iter().map(Publication::new).collect();
+        let response = send(core, &topic, partition, publications, Some(expected)).await?;
+        if response.base_offset != expected.get() {
+            let message = format!(
+                "a node of an earlier release has ignored the expected offset, and has stored the records at offset {}: \
              upgrade all nodes",
-            response.base_offset
-        );
-        return Err(ApiError::new(ErrorCode::Internal, message).into());
-    }
-    let published = (0..count).map(|position| Published {
-        partition,
-        offset: expected.advance(position),
-        duplicate: false,
-    });
-    Ok(published.collect())
+                response.base_offset
+            );
+            return Err(ApiError::new(ErrorCode::Internal, message).into());
+        }
+        let published = (0..count).map(|position| Published {
+            partition,
+            offset: expected.advance(position),
+            duplicate: false,
+        });
+        Ok(published.collect())
+    })
 }
 
 async fn common_partition(

@@ -12,11 +12,12 @@ use flotilla_protocol::{
 };
 use flotilla_types::limits::FETCH_BYTES_MAX;
 use flotilla_types::{NodeId, Offset, PartitionIndex, TopicName};
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 use tonic::codegen::Service;
 use tonic::{Response, Status};
 
-use crate::core::{Core, Repeat};
+use crate::core::{Core, Repeat, copies};
 use crate::{ClientError, ConsumerRecord, NodeChannel, deadline};
 
 /// Maximum time that a single node is asked to wait, so that another one can be tried if it fails.
@@ -95,21 +96,23 @@ impl FetchOptions {
     }
 }
 
-pub(crate) async fn fetch(
+pub(crate) fn fetch(
     core: &Core,
     mut options: FetchOptions,
-) -> Result<FetchedRecords, ClientError> {
-    options.validate()?;
-    let waits_until = deadline::after(Instant::now(), options.wait);
-    loop {
-        let left = waits_until.saturating_duration_since(Instant::now());
-        let fetched = look(core, &options, left.min(WAIT_AT_A_TIME)).await?;
-        if !fetched.records.is_empty() || left.is_zero() {
-            return Ok(fetched);
+) -> BoxFuture<'_, Result<FetchedRecords, ClientError>> {
+    Box::pin(async move {
+        options.validate()?;
+        let waits_until = deadline::after(Instant::now(), options.wait);
+        loop {
+            let left = waits_until.saturating_duration_since(Instant::now());
+            let fetched = look(core, &options, left.min(WAIT_AT_A_TIME)).await?;
+            if !fetched.records.is_empty() || left.is_zero() {
+                return Ok(fetched);
+            }
+            // Use the offset that the start position resolved to in the first response.
+            options.start = OffsetSpec::Offset(fetched.next);
         }
-        // Use the offset that the start position resolved to in the first response.
-        options.start = OffsetSpec::Offset(fetched.next);
-    }
+    })
 }
 
 async fn look(
@@ -124,12 +127,15 @@ async fn look(
         Ok(Response::from_parts(headers, fetched, extensions))
     };
     let Some(replica) = options.replica else {
-        return core.call(Repeat::Always, send).await;
+        let timeout = core.config.attempt_timeout;
+        return core
+            .send_with_retries(core.deadline(), timeout, Repeat::Always, send)
+            .await;
     };
     let deadline = core.deadline();
     let address = core.metadata.node_address(replica, deadline).await?;
     let left = deadline.saturating_duration_since(Instant::now());
-    Ok(core.attempt(&address, left, &send).await?)
+    Ok(copies::accept(core.send_once(&address, left, &send).await?))
 }
 
 /// Opens a stream of fetch responses.

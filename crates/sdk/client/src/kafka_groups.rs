@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::internal::v1::kafka_groups_client::KafkaGroupsClient;
 pub use flotilla_protocol::internal::v1::{
     AssignmentProtocol, ClassicHeartbeatRequest, ClassicShare, ConsumerHeartbeatRequest,
     ConsumerHeartbeatResponse, DeleteOffsetsRequest, DescribeKafkaGroupRequest, JoinClassicRequest,
@@ -12,14 +11,11 @@ pub use flotilla_protocol::internal::v1::{
     KafkaOffset, KafkaOutcome, MemberClaim, MemberSettings, SyncClassicRequest,
     SyncClassicResponse, TopicPartitions, consumer_heartbeat_request,
 };
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-pub use flotilla_protocol::v1::{CommittedOffset, GetCommittedOffsetsResponse, GroupSummary};
-use flotilla_protocol::v1::{GetCommittedOffsetsRequest, ListGroupsRequest};
-use flotilla_types::GroupId;
+pub use flotilla_protocol::v1::GroupSummary;
+use flotilla_protocol::v1::ListGroupsRequest;
 
 use crate::ClientError;
-use crate::core::{Core, Repeat, within};
-use crate::groups::offsets::groups_client;
+use crate::core::{Call, Core};
 
 /// Timeout of a call. Kafka's clients retry by themselves, possibly on another node.
 const CALL_TIMEOUT: Duration = Duration::from_secs(8);
@@ -33,12 +29,7 @@ pub struct KafkaGroups {
 macro_rules! calls {
     ($($name:ident($request:ty) -> $response:ty;)*) => {
         $(pub async fn $name(&self, request: &$request) -> Result<$response, ClientError> {
-            let send = |channel, timeout| async move {
-                let client = KafkaGroupsClient::new(channel);
-                let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-                client.$name(within(timeout, request.clone())).await
-            };
-            Ok(self.core.attempt_nth(0, CALL_TIMEOUT, &send).await?)
+            Ok(self.core.attempt_nth(0, CALL_TIMEOUT, Call::new(request)).await?)
         })*
     };
 }
@@ -55,29 +46,13 @@ impl KafkaGroups {
         describe(DescribeKafkaGroupRequest) -> KafkaGroup;
     }
 
-    /// All committed offsets of a group, sorted by topic and partition.
-    pub async fn committed(
-        &self,
-        group: &GroupId,
-    ) -> Result<GetCommittedOffsetsResponse, ClientError> {
-        let request = GetCommittedOffsetsRequest {
-            group_id: group.to_string(),
-            topics: Vec::new(),
-        };
-        let send = |channel, timeout: Duration| {
-            let request = within(timeout, request.clone());
-            async move { groups_client(channel).get_committed_offsets(request).await }
-        };
-        self.core.call(Repeat::Always, send).await
-    }
-
     /// The groups of all protocols.
     pub async fn list(&self) -> Result<Vec<GroupSummary>, ClientError> {
-        let send = |channel, timeout| async move {
-            groups_client(channel)
-                .list_groups(within(timeout, ListGroupsRequest {}))
-                .await
-        };
-        Ok(self.core.attempt_nth(0, CALL_TIMEOUT, &send).await?.groups)
+        let request = ListGroupsRequest {};
+        Ok(self
+            .core
+            .attempt_nth(0, CALL_TIMEOUT, request)
+            .await?
+            .groups)
     }
 }

@@ -72,13 +72,12 @@ mod fetch;
 mod groups;
 mod identity;
 mod indefinite_attempts;
+#[cfg(feature = "internal")]
+#[doc(hidden)]
+pub mod internal;
 mod jobs;
 #[doc(hidden)]
-pub mod kafka_admin;
-#[doc(hidden)]
 pub mod kafka_groups;
-#[doc(hidden)]
-pub mod kafka_transactions;
 mod metadata;
 mod node_channel;
 mod partition_name;
@@ -159,14 +158,12 @@ pub use flotilla_types::{
 
 // Used only by the nodes.
 #[doc(hidden)]
-pub use administration::backups;
-#[doc(hidden)]
 pub use batches::{BatchQuery, BatchReader, StoredBatches};
 #[doc(hidden)]
-pub use flotilla_protocol::{InternalUse, attempts_topic, group_names, progress_topic};
+pub use flotilla_protocol::{attempts_topic, progress_topic};
 #[doc(hidden)]
 pub use flotilla_types::{
-    CallerCredentials, CallerCredentials as Shown, bearer, internal_names, keep_freed_memory,
+    CallerCredentials, CallerCredentials as Shown, bearer, keep_freed_memory,
 };
 #[doc(hidden)]
 pub use node_channel::LocalNode;

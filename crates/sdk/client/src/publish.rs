@@ -11,14 +11,14 @@ use flotilla_batch::limits::BATCH_RECORDS_MAX;
 use flotilla_batch::{BatchError, Header};
 use flotilla_protocol::limits::PACKED_BATCH_BYTES_MAX;
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_types::limits::{PRODUCE_TIMEOUT_MS_MAX, RECORD_BYTES_MAX};
 use flotilla_types::{MessageId, Offset, PartitionIndex, TopicName};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 
-use crate::core::{Core, Repeat, within};
+use crate::core::{Call, Core, Repeat};
 use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{ClientError, MESSAGE_ID_HEADER, ProducerRecord};
 
@@ -101,64 +101,70 @@ impl Publication {
 
 type Outcome = Result<Published, ClientError>;
 
-pub(crate) async fn publish(core: &Core, publications: Vec<Publication>) -> Vec<Outcome> {
-    let mut outcomes: Vec<Option<Outcome>> = Vec::new();
-    let mut requests: BTreeMap<(TopicName, PartitionIndex), Vec<(usize, Publication)>> =
-        BTreeMap::new();
-    for (number, publication) in publications.into_iter().enumerate() {
-        let publication = publication.with_id_header();
-        match choose_partition(core, &publication).await {
-            Ok(partition) => {
-                let key = (publication.record.topic.clone(), partition);
-                requests.entry(key).or_default().push((number, publication));
-                outcomes.push(None);
-            }
-            Err(error) => outcomes.push(Some(Err(error))),
-        }
-    }
-    let mut sending: FuturesUnordered<_> = requests
-        .into_iter()
-        .map(|((topic, partition), publications)| {
-            send_in_order(core, topic, partition, in_parts(publications))
-        })
-        .collect();
-    while let Some(responses) = sending.next().await {
-        for (number, outcome) in responses {
-            if let Some(place) = outcomes.get_mut(number) {
-                *place = Some(outcome);
+pub(crate) fn publish(core: &Core, publications: Vec<Publication>) -> BoxFuture<'_, Vec<Outcome>> {
+    Box::pin(async move {
+        let mut outcomes: Vec<Option<Outcome>> = Vec::new();
+        let mut requests: BTreeMap<(TopicName, PartitionIndex), Vec<(usize, Publication)>> =
+            BTreeMap::new();
+        for (number, publication) in publications.into_iter().enumerate() {
+            let publication = publication.with_id_header();
+            match choose_partition(core, &publication).await {
+                Ok(partition) => {
+                    let key = (publication.record.topic.clone(), partition);
+                    requests.entry(key).or_default().push((number, publication));
+                    outcomes.push(None);
+                }
+                Err(error) => outcomes.push(Some(Err(error))),
             }
         }
-    }
-    let missing = || Err(ClientError::missing("the place of a record"));
-    outcomes
-        .into_iter()
-        .map(|outcome| outcome.unwrap_or_else(missing))
-        .collect()
+        let mut sending: FuturesUnordered<_> = requests
+            .into_iter()
+            .map(|((topic, partition), publications)| {
+                send_in_order(core, topic, partition, in_parts(publications))
+            })
+            .collect();
+        while let Some(responses) = sending.next().await {
+            for (number, outcome) in responses {
+                if let Some(place) = outcomes.get_mut(number) {
+                    *place = Some(outcome);
+                }
+            }
+        }
+        let missing = || Err(ClientError::missing("the place of a record"));
+        outcomes
+            .into_iter()
+            .map(|outcome| outcome.unwrap_or_else(missing))
+            .collect()
+    })
 }
 
-pub(crate) async fn publish_one(core: &Core, publication: Publication) -> Outcome {
-    let mut outcomes = publish(core, vec![publication]).await;
-    let missing = || Err(ClientError::missing("the place of the record"));
-    outcomes.pop().unwrap_or_else(missing)
+pub(crate) fn publish_one(core: &Core, publication: Publication) -> BoxFuture<'_, Outcome> {
+    Box::pin(async move {
+        let mut outcomes = publish(core, vec![publication]).await;
+        let missing = || Err(ClientError::missing("the place of the record"));
+        outcomes.pop().unwrap_or_else(missing)
+    })
 }
 
-pub(crate) async fn choose_partition(
-    core: &Core,
-    publication: &Publication,
-) -> Result<PartitionIndex, ClientError> {
-    core.config.check_credentials()?;
-    if let Some(id) = &publication.message_id {
-        MessageId::check(id).map_err(|error| ClientError::invalid(error.to_string()))?;
-    }
-    if publication.bytes() > RECORD_BYTES_MAX {
-        let (bytes, bytes_max) = (publication.bytes(), RECORD_BYTES_MAX);
-        return Err(BatchError::TooLarge { bytes, bytes_max }.into());
-    }
-    let (topic, partition) = (&publication.record.topic, publication.record.partition);
-    let view = core.metadata.topic_with(topic, partition, core.deadline());
-    let view = view.await?;
-    let placed = view.place(topic, partition, publication.routed_by())?;
-    Ok(placed.unwrap_or_else(|| view.any_partition()))
+pub(crate) fn choose_partition<'a>(
+    core: &'a Core,
+    publication: &'a Publication,
+) -> BoxFuture<'a, Result<PartitionIndex, ClientError>> {
+    Box::pin(async move {
+        core.config.check_credentials()?;
+        if let Some(id) = &publication.message_id {
+            MessageId::check(id).map_err(|error| ClientError::invalid(error.to_string()))?;
+        }
+        if publication.bytes() > RECORD_BYTES_MAX {
+            let (bytes, bytes_max) = (publication.bytes(), RECORD_BYTES_MAX);
+            return Err(BatchError::TooLarge { bytes, bytes_max }.into());
+        }
+        let (topic, partition) = (&publication.record.topic, publication.record.partition);
+        let view = core.metadata.topic_with(topic, partition, core.deadline());
+        let view = view.await?;
+        let placed = view.place(topic, partition, publication.routed_by())?;
+        Ok(placed.unwrap_or_else(|| view.any_partition()))
+    })
 }
 
 impl Publication {
@@ -247,21 +253,18 @@ pub(crate) async fn send(
     };
     let deadline = core.deadline();
     let indefinite = IndefiniteAttempts::default();
-    let call = |channel, timeout: std::time::Duration| {
+    let call = Call::per_attempt(|timeout| {
         let timeout_ms = timeout.as_millis().clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
-        let request = v1::ProduceRequest {
+        v1::ProduceRequest {
             topic: topic.to_string(),
             partition: Some(partition.get()),
             timeout_ms: timeout_ms as u32,
             expected_offset: expected.map(Offset::get),
             payload: Some(Payload::Records(records.clone())),
             ..v1::ProduceRequest::default()
-        };
-        let request = within(timeout, request);
-        indefinite
-            .clone()
-            .attempt(async move { ProduceClient::new(channel).produce(request).await })
-    };
+        }
+    });
+    let call = call.tracked_by(&indefinite);
     let response = core.call_until(deadline, repeat, call).await;
     response.map_err(|error| indefinite.resolve(error))
 }

@@ -45,9 +45,8 @@ impl StaleReads {
         CURRENT.try_with(Self::get).ok().flatten()
     }
 
-    /// Reports a read to the observer of this task, if there is one. Only for the interfaces of a node.
-    #[doc(hidden)]
-    pub fn note(missing: &MissingMajority) {
+    /// Reports a read to the observer of this task, if there is one.
+    pub(crate) fn note(missing: &MissingMajority) {
         let _ = CURRENT.try_with(|current| {
             let mut noted = current.0.lock();
             noted.get_or_insert_with(|| missing.clone()).merge(missing);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flotilla_batch::Compression;
-use flotilla_client::group_names::stored_id;
+use flotilla_client::internal::group_names::stored_id;
 use flotilla_types::{GroupId, NameError, NodeId, PartitionIndex};
 
 /// `KEY=VALUE`.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::admin::{ConnectorDescription, ConnectorPhase, ConnectorRequest};
+use flotilla_client::internal::watch_owned_connectors;
 use flotilla_client::{Client, ClientError, JobName, NodeId};
 use flotilla_net::OutboundClient;
 use flotilla_protocol::connector_progress_topic;
@@ -74,11 +75,7 @@ async fn watch_connectors(
 ) {
     let mut version = 0;
     loop {
-        match client
-            .admin()
-            .watch_owned_connectors(version, WATCH_TIMEOUT, true)
-            .await
-        {
+        match watch_owned_connectors(&client.admin(), version, WATCH_TIMEOUT).await {
             Ok((latest, _)) if latest == version => {}
             Ok((latest, connectors)) => {
                 version = latest;

@@ -49,7 +49,7 @@ pub(crate) async fn wait_for_rights(
             (Some(refusal), _) => refusal.clone(),
             (None, None) => return Ok(()),
             (None, Some(topic)) => {
-                let access = TopicAccess::new(context.client.clone(), connector.owner.clone());
+                let access = TopicAccess::new(context.client.clone(), &connector.owner);
                 let Some(refusal) = access.refusal(topic).await? else {
                     return Ok(());
                 };

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flotilla_client::admin::{ChangeCounts, ConnectorPhase, ConnectorState, TableCopy};
+use flotilla_client::internal::write_connector_state;
 use flotilla_client::{JobOwnership, NodeId};
 use flotilla_postgres::{Lsn, PostgresError};
 use flotilla_worker::Clock;
@@ -388,7 +389,7 @@ impl Report {
             ConnectorPhase::Copying | ConnectorPhase::Streaming
         );
         gauge!(RUNNING, "connector" => label.clone()).set(u8::from(is_running));
-        let mut message = state.to_message();
+        let mut message = write_connector_state(&state);
         message.finished = self.is_finished();
         self.0.verifications.note_phase(state.phase, &state.detail);
         (message.verification, message.differing_keys) = self.0.verifications.last();

@@ -7,6 +7,7 @@ use flotilla_cdc_config::{
     TlsMode, substitute,
 };
 use flotilla_client::Principal;
+use flotilla_client::internal::{connector_generation, owner_rights};
 use flotilla_compute::Share;
 use flotilla_net::ClientIdentity;
 use flotilla_postgres::{
@@ -35,13 +36,12 @@ pub(crate) async fn resolve(
         value(placeholder, connector, context)
     });
     let resolved = resolved.map_err(|error| CaptureError::Permanent(error.to_string()))?;
-    let owner = connector
-        .owner
+    let owner = owner_rights(&connector.owner)
         .principal
         .clone()
         .unwrap_or_else(Principal::node);
     let (share, own_name) = (Share::of(&owner), name.to_owned());
-    let generation = Generation::from_number(connector.details.generation);
+    let generation = Generation::from_number(connector_generation(&connector.details));
     let parse = move || generation.parse(&own_name, &resolved);
     let parsed = flotilla_compute::run(&share, parse).await;
     let parsed = parsed.map_err(|error| CaptureError::Transient(error.to_string()))?;

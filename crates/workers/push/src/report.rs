@@ -7,6 +7,7 @@ use std::time::Duration;
 use flotilla_client::admin::{
     DeliveryAttempt, SubscriptionAnswer, SubscriptionPhase, SubscriptionState,
 };
+use flotilla_client::internal::subscription_report;
 use flotilla_client::{
     ClientError, JobOwnership, NodeId, Offset, PartitionIndex, Timestamp, TopicName,
 };
@@ -343,6 +344,7 @@ impl Report {
                 .collect(),
         };
         let outcomes = ledger.handled.outcomes();
-        self.ownership.report(state.to_report_with(&outcomes));
+        self.ownership
+            .report(subscription_report(&state, &outcomes));
     }
 }

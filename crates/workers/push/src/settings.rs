@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_client::admin::{RequestDetails, SubscriptionDescription, SubscriptionDetails};
+use flotilla_client::internal::owner_rights;
 use flotilla_client::{DeliveryOptions, Principal, SubscriptionConfig, SubscriptionSettings};
 use flotilla_filter::{Filter, FilterError};
 use tokio::sync::watch;
@@ -48,7 +49,7 @@ impl Settings {
             updates,
             subscription: owned.work,
             details: owned.details,
-            owner: owned.owner.principal,
+            owner: owner_rights(&owned.owner).principal.clone(),
             refusal: owned.owner.refusal,
             recipients,
             recipient: Arc::new(recipient),
@@ -107,7 +108,7 @@ impl Settings {
         if owned.work.created_at != self.subscription.created_at {
             return Update::Recreated;
         }
-        if owned.owner.principal != self.owner {
+        if owner_rights(&owned.owner).principal != self.owner {
             return Update::OtherOwner;
         }
         if owned.details.has_unique_ids && !self.details.has_unique_ids {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_client::internal::{owner_rights, watch_owned_subscriptions};
 use flotilla_client::{
     Client, ClientError, JobName, NodeId, PartitionIndex, dead_letter_topic, progress_topic,
 };
@@ -79,11 +80,7 @@ async fn watch_subscriptions(
 ) {
     let mut version = 0;
     loop {
-        match client
-            .admin()
-            .watch_owned_subscriptions(version, WATCH_TIMEOUT, true)
-            .await
-        {
+        match watch_owned_subscriptions(&client.admin(), version, WATCH_TIMEOUT).await {
             Ok((latest, _)) if latest == version => {}
             Ok((latest, subscriptions)) => {
                 version = latest;
@@ -126,7 +123,7 @@ impl Push {
         }
         let context = Context {
             node_client: self.client.clone(),
-            client: match owned.owner.principal.clone() {
+            client: match owner_rights(&owned.owner).principal.clone() {
                 Some(owner) => self.client.on_behalf_of(owner),
                 None => self.client.clone(),
             },

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use flotilla_client::internal::compute_share;
 use flotilla_client::{Client, ClientError, ErrorCode, WorkName};
 use serde::Serialize;
 
@@ -60,7 +61,7 @@ pub(super) async fn invalid_config(
     }
     let (name, properties) = (name.clone(), properties.clone());
     let check = move || flotilla_cdc_config::check(name.as_str(), &properties);
-    let reports = flotilla_compute::run(&client.compute_share(), check).await;
+    let reports = flotilla_compute::run(&compute_share(client), check).await;
     let reports = reports.unwrap_or_default().into_iter();
     let mut errors: Vec<_> = reports
         .flat_map(|report| {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use axum::Json;
 use flotilla_cdc_config::{ConnectorFile, HIDDEN, Properties, PropertyReport, check, is_secret};
 use flotilla_client::ErrorCode;
+use flotilla_client::internal::compute_share;
 use serde::Serialize;
 
 use super::file::name_in;
@@ -130,7 +131,7 @@ pub(super) async fn validate(
     let mut properties = file.properties.set;
     let class = properties.entry(CLASS_PROPERTY.to_owned());
     class.or_insert_with(|| CLASS.to_owned());
-    let reports = flotilla_compute::run(&caller.client.compute_share(), move || {
+    let reports = flotilla_compute::run(&compute_share(&caller.client), move || {
         check(&name, &properties)
     })
     .await?;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use flotilla_cdc_config::{Generation, TopicPatterns};
 use flotilla_client::ErrorCode;
+use flotilla_client::internal::{compute_share, connector_generation};
 use serde::Serialize;
 
 use super::known_name;
@@ -25,9 +26,9 @@ pub(super) async fn list(
     let name = known_name(&name)?;
     let admin = caller.client.admin();
     let (connector, details) = admin.describe_connector_details(&name).await?;
-    let generation = Generation::from_number(details.generation);
+    let generation = Generation::from_number(connector_generation(&details));
     let parse = move || generation.parse(connector.name.as_str(), &connector.properties);
-    let parsed = flotilla_compute::run(&caller.client.compute_share(), parse).await?;
+    let parsed = flotilla_compute::run(&compute_share(&caller.client), parse).await?;
     let patterns = parsed.map(|parsed| TopicPatterns::of(&parsed.settings));
     let topics = admin.list_topics().await?.into_iter();
     let topics = topics.map(|topic| topic.name.to_string());

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use flotilla_client::admin::{HistoryQuery, HistorySeries};
+use flotilla_client::internal::history_for;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -84,19 +85,17 @@ pub(crate) async fn read(
     if query.top.is_some() && query.metric.is_none() {
         return Err(Problem::invalid("top requires metric"));
     }
-    let mut history = caller
-        .node
-        .admin()
-        .history_for(
-            &HistoryQuery {
-                period,
-                now: state.status.cluster_time(),
-                metric: query.metric,
-                name: query.name,
-            },
-            &caller.client.admin(),
-        )
-        .await?;
+    let mut history = history_for(
+        &caller.node.admin(),
+        &HistoryQuery {
+            period,
+            now: state.status.cluster_time(),
+            metric: query.metric,
+            name: query.name,
+        },
+        &caller.client.admin(),
+    )
+    .await?;
     if let Some(count) = query.top {
         keep_largest(&mut history.series, count);
     }

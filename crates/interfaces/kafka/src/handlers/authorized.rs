@@ -1,6 +1,7 @@
 //! The operations that the caller may perform on a resource, as a set of bits.
 
 use flotilla_client::Client;
+use flotilla_client::internal::may;
 
 use crate::limits::KAFKA_AUTHORIZED_RESOURCES_MAX;
 
@@ -79,7 +80,7 @@ impl<'a> Authorized<'a> {
         let (admin, resource) = (self.client.admin(), format!("{kind}{name}"));
         let mut allowed = 0_i32;
         for (action, operations) in actions {
-            match admin.may(action, &resource).await {
+            match may(&admin, action, &resource).await {
                 Ok(true) => allowed |= operations,
                 Ok(false) => {}
                 // The rest of the response is still useful, and should not wait for further errors.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use flotilla_client::admin::KafkaNode;
+use flotilla_client::internal::list_kafka_nodes_with_zones;
 use flotilla_client::{ApiError, Client, ClientError, ErrorCode, NodeId};
 use tokio::time::{Instant, sleep};
 
@@ -48,7 +49,7 @@ impl Brokers {
     pub(super) async fn read(call: &Call, client: &Client) -> Result<Self, ClientError> {
         let deadline = Instant::now() + REGISTRATION_TIMEOUT;
         loop {
-            let (cluster_id, nodes) = client.admin().list_kafka_nodes_with_zones().await?;
+            let (cluster_id, nodes) = list_kafka_nodes_with_zones(&client.admin()).await?;
             let listener = call.session.config.listener;
             let down = nodes.iter().filter(|(node, _)| !node.alive);
             let down = down.map(|(node, _)| node.id).collect();

@@ -1,6 +1,7 @@
 //! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The settings of a node can only be read: they are in its files.
 
 use flotilla_client::admin::KafkaNode;
+use flotilla_client::internal::{describe_topic_with_keys, list_kafka_nodes_with_zones};
 use flotilla_client::{Client, TopicName};
 use futures::FutureExt;
 use tokio::sync::OnceCell;
@@ -114,7 +115,7 @@ pub(super) fn write_setting(response: &mut Writer, setting: &Setting, is_read_on
 
 async fn describe_topic(client: &Client, name: &str) -> Result<Vec<Setting>, ResponseError> {
     let name = parse_name(name)?;
-    let (topic, keys) = client.admin().describe_topic_with_keys(&name).await?;
+    let (topic, keys) = describe_topic_with_keys(&client.admin(), &name).await?;
     Ok(topic_settings::describe(&topic, &keys))
 }
 
@@ -129,11 +130,7 @@ async fn describe_broker(
         return Ok(Vec::new());
     }
     let admin = client.admin();
-    let read = || {
-        admin
-            .list_kafka_nodes_with_zones()
-            .map(|listed| listed.map(|(_, nodes)| nodes))
-    };
+    let read = || list_kafka_nodes_with_zones(&admin).map(|listed| listed.map(|(_, nodes)| nodes));
     let nodes = nodes.get_or_try_init(read).await?;
     let found = nodes
         .iter()

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use flotilla_client::admin::{TopicDescription, TopicPartition};
+use flotilla_client::internal::list_lagging_replicas;
 use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, NodeId, PartitionName, TopicName};
 use futures::FutureExt;
 use tokio::sync::OnceCell;
@@ -55,7 +56,7 @@ pub(super) async fn handle(
     let (brokers, mut topics) = find(call, client, wanted, may_create).await?;
     add_operations(&mut topics, on_topics).await;
     let operations = on_cluster.on_cluster().await;
-    let lagging = client.admin().list_lagging_replicas().await?;
+    let lagging = list_lagging_replicas(&client.admin()).await?;
     if version >= 3 {
         response.throttle_time();
     }
@@ -104,7 +105,7 @@ pub(super) async fn describe_partitions(
     });
     let wanted = (named.len() > 0).then(|| named.collect());
     let (brokers, mut topics) = find(call, client, wanted, false).await?;
-    let lagging = client.admin().list_lagging_replicas().await?;
+    let lagging = list_lagging_replicas(&client.admin()).await?;
     topics.retain(|found| found.wanted.name.as_ref() >= Some(&first_topic));
     topics.sort_by(|one, other| one.wanted.name.cmp(&other.wanted.name));
     let next = cut_page(

@@ -1,7 +1,9 @@
 //! InitProducerId: an id and an epoch for an idempotent or transactional producer.
 
 use flotilla_client::Client;
-use flotilla_client::kafka_transactions::{InitTransactionsRequest, TransactionProducer};
+use flotilla_client::internal::kafka_transactions::{
+    InitTransactionsRequest, KafkaTransactions, TransactionProducer,
+};
 
 use super::transactions::{call_error, refusal_error, to_stored, write_producer};
 use super::{Call, Handled};
@@ -67,7 +69,7 @@ async fn initialize(
     client: &Client,
     wanted: &InitTransactionsRequest,
 ) -> Result<TransactionProducer, KafkaError> {
-    let initialized = client.kafka_transactions().init(wanted).await;
+    let initialized = KafkaTransactions::new(client).call(wanted).await;
     let initialized = initialized.map_err(call_error)?;
     match refusal_error(initialized.refusal, call.field_since(FENCED_SINCE)) {
         KafkaError::NONE => initialized.producer.ok_or(KafkaError::UNKNOWN_SERVER_ERROR),

@@ -1,6 +1,6 @@
 //! Access rules in the form of Kafka's ACLs. An ACL that no rule expresses exactly is refused.
 
-use flotilla_client::group_names::{escape, stored_id, unescape};
+use flotilla_client::internal::group_names::{escape, stored_id, unescape};
 
 /// In a filter: any value.
 const ANY: i8 = 1;

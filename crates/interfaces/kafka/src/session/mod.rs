@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use flotilla_client::kafka_transactions::CheckSupportRequest;
+use flotilla_client::internal::kafka_transactions::{CheckSupportRequest, KafkaTransactions};
 use flotilla_client::{ApiError, Client, ClientError, ErrorCode, Principal};
 use flotilla_ingress::{
     Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
@@ -162,8 +162,8 @@ impl Session {
         let Some(node) = self.callers.node() else {
             return false;
         };
-        let transactions = node.kafka_transactions();
-        let checked = transactions.check_support(&CheckSupportRequest {}).await;
+        let transactions = KafkaTransactions::new(node);
+        let checked = transactions.call(&CheckSupportRequest {}).await;
         checked.is_ok()
     }
 

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use flotilla_client::internal::list_topics_with_internal;
 use flotilla_client::{Client, ClientError, StaleReads, TopicId, TopicName};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -79,7 +80,7 @@ impl TopicNames {
         loop {
             let (admin, stale) = (client.admin(), StaleReads::default());
             let listed = stale
-                .observe(admin.list_topics_with_internal())
+                .observe(list_topics_with_internal(&admin))
                 .await?
                 .into_iter();
             let names: HashMap<_, _> = listed.map(|topic| (topic.id, topic.name)).collect();

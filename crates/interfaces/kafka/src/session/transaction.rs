@@ -14,7 +14,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use flotilla_client::kafka_transactions::EndTransactionResponse;
+use flotilla_client::internal::kafka_transactions::EndTransactionResponse;
 use tokio::time::Instant;
 
 /// What a connection knows about the transaction of its client.
@@ -62,7 +62,7 @@ mod tests {
     use std::convert::Infallible;
     use std::sync::Arc;
 
-    use flotilla_client::kafka_transactions::OpenTransaction;
+    use flotilla_client::internal::kafka_transactions::OpenTransaction;
     use parking_lot::Mutex;
     use proptest::prelude::*;
     use tokio::sync::oneshot;

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_protocol::v1::access_client::AccessClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::Timestamp;
 use tonic::Status;
 
 use super::Admin;
-use crate::core::{Repeat, within};
-use crate::{ClientError, NodeChannel};
+use crate::ClientError;
+use crate::core::{Call, Repeat};
 
 /// The number of access rules that a change has added and removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,11 +72,8 @@ pub struct KeySummary {
 impl Admin {
     /// Lists the access rules, each as `PRINCIPAL ACTION RESOURCE`.
     pub async fn list_access_rules(&self) -> Result<Vec<String>, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(timeout, v1::ListRulesRequest {});
-            async move { access_client(channel).list_rules(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let request = v1::ListRulesRequest {};
+        let response = self.core.call(Repeat::Always, request).await?;
         Ok(response.rules)
     }
 
@@ -89,14 +85,8 @@ impl Admin {
         revoke: Vec<String>,
     ) -> Result<ChangedRules, ClientError> {
         let request = v1::ChangeRulesRequest { grant, revoke };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                let response = access_client(channel).change_rules(request).await;
-                response.map_err(explain_unknown_denial)
-            }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let call = Call::new(&request).map_error(explain_unknown_denial);
+        let response = self.core.call(Repeat::Always, call).await?;
         Ok(ChangedRules {
             granted: response.granted,
             revoked: response.revoked,
@@ -112,11 +102,7 @@ impl Admin {
             action: question.action,
             resource: question.resource,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { access_client(channel).test_access(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         Ok(AccessAnswer {
             principal: response.principal,
             allowed: response.allowed,
@@ -126,8 +112,7 @@ impl Admin {
     }
 
     /// Whether the caller may perform an action on a resource, both in the form of a rule.
-    #[doc(hidden)]
-    pub async fn may(&self, action: &str, resource: &str) -> Result<bool, ClientError> {
+    pub(crate) async fn may(&self, action: &str, resource: &str) -> Result<bool, ClientError> {
         let question = AccessQuestion {
             action: action.to_owned(),
             resource: resource.to_owned(),
@@ -141,11 +126,7 @@ impl Admin {
         let request = v1::ExplainTokenRequest {
             token: token.to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { access_client(channel).explain_token(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         let findings = response.findings.into_iter().map(|finding| TokenFinding {
             check: finding.check,
             passed: finding.passed,
@@ -164,21 +145,14 @@ impl Admin {
         let request = v1::CreateKeyRequest {
             name: name.to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { access_client(channel).create_key(request).await }
-        };
-        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        let response = self.core.call(Repeat::IfDefinite, request).await?;
         Ok(response.key)
     }
 
     /// Lists the keys, sorted by name.
     pub async fn list_keys(&self) -> Result<Vec<KeySummary>, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(timeout, v1::ListKeysRequest {});
-            async move { access_client(channel).list_keys(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let request = v1::ListKeysRequest {};
+        let response = self.core.call(Repeat::Always, request).await?;
         let keys = response.keys.into_iter().map(|key| KeySummary {
             name: key.name,
             id: key.id,
@@ -192,17 +166,9 @@ impl Admin {
         let request = v1::DeleteKeyRequest {
             name: name.to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { access_client(channel).delete_key(request).await }
-        };
-        self.core.call(Repeat::IfDefinite, send).await?;
+        self.core.call(Repeat::IfDefinite, request).await?;
         Ok(())
     }
-}
-
-fn access_client(channel: NodeChannel) -> AccessClient<NodeChannel> {
-    AccessClient::new(channel)
 }
 
 /// A node of an earlier release takes `deny-` for a part of the action.

@@ -2,9 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
-use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{
     ClusterId, LeaderEpoch, NodeAddresses, NodeDuty, NodeId, Offset, PartitionIndex, RaftGroupId,
@@ -13,8 +10,8 @@ use flotilla_types::{
 
 use super::Admin;
 use super::placement::{PlacementMove, read_duty, read_move};
-use crate::core::{Repeat, within};
-use crate::{ClientError, NodeChannel};
+use crate::ClientError;
+use crate::core::Repeat;
 
 /// How much of the cluster a description covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,16 +182,12 @@ impl Admin {
         Ok((response.cluster_id, nodes.collect()))
     }
 
-    pub(super) async fn ask_for_node_list(&self) -> Result<v1::GetMetadataResponse, ClientError> {
-        let send = |channel, timeout| {
-            let request = v1::GetMetadataRequest {
-                nodes_only: true,
-                ..v1::GetMetadataRequest::default()
-            };
-            let request = within(timeout, request);
-            async move { MetadataClient::new(channel).get_metadata(request).await }
+    pub(crate) async fn ask_for_node_list(&self) -> Result<v1::GetMetadataResponse, ClientError> {
+        let request = v1::GetMetadataRequest {
+            nodes_only: true,
+            ..v1::GetMetadataRequest::default()
         };
-        self.core.call(Repeat::Always, send).await
+        self.core.call(Repeat::Always, request).await
     }
 
     /// Describes nodes and partitions, with data from all reachable nodes. The partitions of topics that the caller may not
@@ -221,11 +214,8 @@ impl Admin {
         scope: Scope,
     ) -> Result<v1::DescribeClusterResponse, ClientError> {
         let visible_only = scope == Scope::Visible;
-        let send = |channel, timeout| {
-            let request = within(timeout, v1::DescribeClusterRequest { visible_only });
-            async move { cluster_client(channel).describe_cluster(request).await }
-        };
-        self.core.call(Repeat::Always, send).await
+        let request = v1::DescribeClusterRequest { visible_only };
+        self.core.call(Repeat::Always, request).await
     }
 
     /// Transfers the leadership of a partition to another of its replicas.
@@ -240,20 +230,12 @@ impl Admin {
             partition: partition.get(),
             to_node_id: to.get(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { cluster_client(channel).transfer_leader(request).await }
-        };
-        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        let response = self.core.call(Repeat::IfDefinite, request).await?;
         response
             .leader
             .map(read_leader)
             .ok_or_else(|| ClientError::missing("the leader"))
     }
-}
-
-pub(super) fn cluster_client(channel: NodeChannel) -> ClusterAdminClient<NodeChannel> {
-    ClusterAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }
 
 fn read_cluster(response: v1::DescribeClusterResponse) -> Result<ClusterDescription, ClientError> {
@@ -327,7 +309,7 @@ fn read_partition(partition: v1::PartitionStatus) -> Result<PartitionDescription
     })
 }
 
-pub(super) fn read_kafka_node(node: v1::Node) -> KafkaNode {
+pub(crate) fn read_kafka_node(node: v1::Node) -> KafkaNode {
     KafkaNode {
         id: NodeId::new(node.id),
         external_address: Some(node.kafka_external_address).filter(|address| !address.is_empty()),

@@ -1,11 +1,10 @@
 //! Finds the oldest record that a consumer has not read.
 
-use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
 use flotilla_protocol::{OffsetSpec, v1};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::Admin;
-use crate::core::{Repeat, within};
+use crate::core::Repeat;
 use crate::fetch::fetch;
 use crate::{ClientError, FetchOptions};
 
@@ -31,11 +30,7 @@ impl Admin {
             partition: partition.get(),
             offset: offset.get(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { TopicAdminClient::new(channel).find_record(request).await }
-        };
-        match self.core.call(Repeat::Always, send).await {
+        match self.core.call(Repeat::Always, request).await {
             Ok(response) => Ok(response.record.map(|record| FirstRecord {
                 offset: Offset::new(record.offset),
                 appended_at: Timestamp::from_millis(record.append_time_ms),
@@ -47,7 +42,7 @@ impl Admin {
                     bytes_max: 1,
                     ..FetchOptions::new(topic.clone(), partition, OffsetSpec::Offset(offset))
                 };
-                let fetched = Box::pin(fetch(&self.core, options)).await?;
+                let fetched = fetch(&self.core, options).await?;
                 Ok(fetched.records.first().map(|record| FirstRecord {
                     offset: record.offset,
                     appended_at: record.timestamp,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use flotilla_protocol::OffsetSpec;
 use flotilla_types::{GroupId, MemberId, Offset, PartitionIndex, Timestamp, TopicName};
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use tokio::time::sleep;
 
@@ -43,26 +44,35 @@ impl Admin {
 
     /// Like [`group_lag`](Self::group_lag), for a group that was already described.
     pub async fn lag_of(&self, group: &GroupDescription) -> Result<Vec<PartitionLag>, ClientError> {
-        let mut lags = partitions_of(group);
-        let mut topics: BTreeMap<TopicName, Vec<PartitionIndex>> = BTreeMap::new();
-        for name in lags.keys() {
-            let partitions = topics.entry(name.topic.clone()).or_default();
-            partitions.push(name.partition);
-        }
-        for (topic, partitions) in topics {
-            let ends = self.offsets(&topic, &partitions, OffsetSpec::Latest);
-            let starts = self.offsets(&topic, &partitions, OffsetSpec::Earliest);
-            let (ends, starts) = tokio::join!(ends, starts);
-            for partition in partitions {
-                let name = PartitionName::new(topic.clone(), partition);
-                if let Some(lag) = lags.get_mut(&name) {
-                    lag.measure(starts.get(&partition), ends.get(&partition));
+        self.lag_of_boxed(group).await
+    }
+
+    fn lag_of_boxed<'a>(
+        &'a self,
+        group: &'a GroupDescription,
+    ) -> BoxFuture<'a, Result<Vec<PartitionLag>, ClientError>> {
+        Box::pin(async move {
+            let mut lags = partitions_of(group);
+            let mut topics: BTreeMap<TopicName, Vec<PartitionIndex>> = BTreeMap::new();
+            for name in lags.keys() {
+                let partitions = topics.entry(name.topic.clone()).or_default();
+                partitions.push(name.partition);
+            }
+            for (topic, partitions) in topics {
+                let ends = self.offsets(&topic, &partitions, OffsetSpec::Latest);
+                let starts = self.offsets(&topic, &partitions, OffsetSpec::Earliest);
+                let (ends, starts) = tokio::join!(ends, starts);
+                for partition in partitions {
+                    let name = PartitionName::new(topic.clone(), partition);
+                    if let Some(lag) = lags.get_mut(&name) {
+                        lag.measure(starts.get(&partition), ends.get(&partition));
+                    }
                 }
             }
-        }
-        let mut lags: Vec<_> = lags.into_values().collect();
-        self.read_times(&mut lags).await;
-        Ok(lags)
+            let mut lags: Vec<_> = lags.into_values().collect();
+            self.read_times(&mut lags).await;
+            Ok(lags)
+        })
     }
 
     /// Returns the available offsets. Topics that were deleted or are unreachable are omitted.

@@ -9,8 +9,8 @@ use flotilla_types::{Generation, GroupId, MemberId, NodeId, Offset, TopicName};
 use super::Admin;
 use crate::ClientError;
 use crate::PartitionName;
-use crate::core::{Repeat, within};
-use crate::groups::offsets::{self, CommittedOffset, groups_client};
+use crate::core::Repeat;
+use crate::groups::offsets::{self, CommittedOffset};
 use crate::groups::{Assignment, HeldPartition, Subscription};
 
 /// An entry in the list of consumer groups.
@@ -59,11 +59,8 @@ impl Admin {
     /// Like [`Self::list_groups`], with the name that Kafka's clients use for each group. It differs from the id if it is too
     /// long for an id, or has other characters.
     pub async fn list_named_groups(&self) -> Result<Vec<(GroupSummary, String)>, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(timeout, v1::ListGroupsRequest {});
-            async move { groups_client(channel).list_groups(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let request = v1::ListGroupsRequest {};
+        let response = self.core.call(Repeat::Always, request).await?;
         response.groups.into_iter().map(read_summary).collect()
     }
 
@@ -72,11 +69,7 @@ impl Admin {
         let request = v1::DescribeGroupRequest {
             group_id: group.to_string(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { groups_client(channel).describe_group(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         let members = response.members.into_iter().map(read_member);
         let offsets = response.offsets.into_iter().map(CommittedOffset::read);
         Ok(GroupDescription {
@@ -93,11 +86,7 @@ impl Admin {
         let request = v1::DeleteGroupRequest {
             group_id: group.to_string(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { groups_client(channel).delete_group(request).await }
-        };
-        self.core.call(Repeat::IfDefinite, send).await?;
+        self.core.call(Repeat::IfDefinite, request).await?;
         Ok(())
     }
 
@@ -139,7 +128,7 @@ fn read_summary(group: v1::GroupSummary) -> Result<(GroupSummary, String), Clien
         members: group.members,
         generation: Generation::new(group.generation),
     };
-    let name = crate::group_names::name_of(&group.group_id, group.full_name.as_deref());
+    let name = flotilla_protocol::group_names::name_of(&group.group_id, group.full_name.as_deref());
     Ok((summary, name))
 }
 

@@ -9,9 +9,12 @@ use flotilla_protocol::v1::manifests_client::ManifestsClient;
 use flotilla_protocol::v1::topic_change::Kind;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, TopicName, WorkName};
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+use tonic::Request;
 
 use super::{Admin, Quota, QuotaChange, QuotaChanges};
-use crate::core::{Repeat, within};
+use crate::core::{Core, Repeat};
 use crate::{ClientError, NodeChannel};
 
 /// Additional time for databases to drop replication slots.
@@ -189,11 +192,8 @@ impl Admin {
 
     /// Like [`export_manifest`](Self::export_manifest), with the quotas, and also says whether that is everything.
     pub async fn export(&self) -> Result<Export, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(timeout, v1::ExportManifestRequest {});
-            async move { manifest_client(channel).export_manifest(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let request = v1::ExportManifestRequest {};
+        let response = self.core.call(Repeat::Always, request).await?;
         let manifest = response.manifest;
         let mut manifest = manifest.ok_or_else(|| ClientError::missing("the manifest"))?;
         let quotas = manifest.quotas.take();
@@ -227,66 +227,73 @@ impl Admin {
         quotas: Option<&[Quota]>,
         options: &ApplyOptions,
     ) -> Result<(AppliedManifest, QuotaChanges), ClientError> {
-        let request = v1::ApplyManifestRequest {
-            manifest: Some(write_manifest(manifest, quotas)),
-            prune: options.prune,
-            dry_run: options.dry_run,
-            if_etag: options.if_etag.clone().unwrap_or_default(),
-            cluster_id: options.cluster_id.clone().unwrap_or_default(),
-        };
-        // This call is not retried after an indefinite error. Applying a manifest twice leads to the same
-        // state, but the second response would report no changes, or a conflict with an outdated etag.
-        // Moreover, a topic that was created in between would be pruned with its records. A dry run could be
-        // retried, but checking many schemas can take longer than the timeout of a single attempt.
-        let send = |channel, timeout| {
-            let (mut client, request) = (manifest_client(channel), request.clone());
-            async move {
-                if request.fits_one_message() {
-                    return client.apply_manifest(within(timeout, request)).await;
-                }
-                let parts = futures::stream::iter(request.into_parts());
-                client.apply_manifest_in_parts(within(timeout, parts)).await
+        self.apply_manifest_with_quotas_boxed(manifest, quotas, options)
+            .await
+    }
+
+    fn apply_manifest_with_quotas_boxed<'a>(
+        &'a self,
+        manifest: &'a Manifest,
+        quotas: Option<&'a [Quota]>,
+        options: &'a ApplyOptions,
+    ) -> BoxFuture<'a, Result<(AppliedManifest, QuotaChanges), ClientError>> {
+        Box::pin(async move {
+            let request = v1::ApplyManifestRequest {
+                manifest: Some(write_manifest(manifest, quotas)),
+                prune: options.prune,
+                dry_run: options.dry_run,
+                if_etag: options.if_etag.clone().unwrap_or_default(),
+                cluster_id: options.cluster_id.clone().unwrap_or_default(),
+            };
+            let size = request.manifest.as_ref().map_or(0, v1::Manifest::size);
+            let mut deadline =
+                self.core.deadline() + Duration::from_secs((size / BYTES_PER_SECOND_MIN) as u64);
+            if options.prune && manifest.connectors.is_some() {
+                // The nodes drop the replication slots of connectors first.
+                deadline += DROP_TIMEOUT;
             }
-        };
-        let size = request.manifest.as_ref().map_or(0, v1::Manifest::size);
-        let mut deadline =
-            self.core.deadline() + Duration::from_secs((size / BYTES_PER_SECOND_MIN) as u64);
-        if options.prune && manifest.connectors.is_some() {
-            // The nodes drop the replication slots of connectors first.
-            deadline += DROP_TIMEOUT;
-        }
-        let response = self.core.call_until(deadline, Repeat::IfDefinite, send);
-        let mut response = response.await?;
-        if !manifest.has_only_topics() && response.unchanged_subscriptions.is_none() {
-            return Err(ignored("subscriptions and connectors", options.dry_run).into());
-        }
-        if quotas.is_some_and(|all| !all.is_empty()) && response.unchanged_quotas.is_none() {
-            return Err(ignored("quotas", options.dry_run).into());
-        }
-        let quota_changes = read_quota_changes(&mut response)?;
-        let subscription_changes = response.subscription_changes.into_iter();
-        let subscription_changes = subscription_changes.map(|change| {
-            let kind = change.kind();
-            read_work_change(&change.subscription, kind, change.fields)
-        });
-        let connector_changes = response.connector_changes.into_iter();
-        let connector_changes = connector_changes.map(|change| {
-            let kind = change.kind();
-            read_work_change(&change.connector, kind, change.fields)
-        });
-        let changes = response.changes.into_iter().map(read_change);
-        let protected = response.protected.iter().map(|name| read_name(name));
-        let applied = AppliedManifest {
-            changes: changes.collect::<Result<_, _>>()?,
-            etag: response.etag,
-            unchanged: response.unchanged,
-            protected: protected.collect::<Result<_, _>>()?,
-            subscription_changes: subscription_changes.collect::<Result<_, _>>()?,
-            unchanged_subscriptions: response.unchanged_subscriptions.unwrap_or_default(),
-            connector_changes: connector_changes.collect::<Result<_, _>>()?,
-            unchanged_connectors: response.unchanged_connectors,
-        };
-        Ok((applied, quota_changes))
+            // This call is not retried after an indefinite error. Applying a manifest twice leads to the same
+            // state, but the second response would report no changes, or a conflict with an outdated etag.
+            // Moreover, a topic that was created in between would be pruned with its records. A dry run could be
+            // retried, but checking many schemas can take longer than the timeout of a single attempt.
+            let mut response = if request.fits_one_message() {
+                self.core
+                    .call_until(deadline, Repeat::IfDefinite, request)
+                    .await?
+            } else {
+                apply_in_parts(&self.core, deadline, &request).await?
+            };
+            if !manifest.has_only_topics() && response.unchanged_subscriptions.is_none() {
+                return Err(ignored("subscriptions and connectors", options.dry_run).into());
+            }
+            if quotas.is_some_and(|all| !all.is_empty()) && response.unchanged_quotas.is_none() {
+                return Err(ignored("quotas", options.dry_run).into());
+            }
+            let quota_changes = read_quota_changes(&mut response)?;
+            let subscription_changes = response.subscription_changes.into_iter();
+            let subscription_changes = subscription_changes.map(|change| {
+                let kind = change.kind();
+                read_work_change(&change.subscription, kind, change.fields)
+            });
+            let connector_changes = response.connector_changes.into_iter();
+            let connector_changes = connector_changes.map(|change| {
+                let kind = change.kind();
+                read_work_change(&change.connector, kind, change.fields)
+            });
+            let changes = response.changes.into_iter().map(read_change);
+            let protected = response.protected.iter().map(|name| read_name(name));
+            let applied = AppliedManifest {
+                changes: changes.collect::<Result<_, _>>()?,
+                etag: response.etag,
+                unchanged: response.unchanged,
+                protected: protected.collect::<Result<_, _>>()?,
+                subscription_changes: subscription_changes.collect::<Result<_, _>>()?,
+                unchanged_subscriptions: response.unchanged_subscriptions.unwrap_or_default(),
+                connector_changes: connector_changes.collect::<Result<_, _>>()?,
+                unchanged_connectors: response.unchanged_connectors,
+            };
+            Ok((applied, quota_changes))
+        })
     }
 }
 
@@ -323,9 +330,23 @@ fn read_quota_changes(
     })
 }
 
-fn manifest_client(channel: NodeChannel) -> ManifestsClient<NodeChannel> {
-    // A list of changes has the values before and after.
-    ManifestsClient::new(channel).max_decoding_message_size(2 * MANIFEST_BYTES_MAX)
+/// Sends a manifest that is too large for one message as a stream.
+async fn apply_in_parts(
+    core: &Core,
+    deadline: Instant,
+    request: &v1::ApplyManifestRequest,
+) -> Result<v1::ApplyManifestResponse, ClientError> {
+    let send = |channel: NodeChannel, timeout| {
+        let mut parts = Request::new(futures::stream::iter(request.clone().into_parts()));
+        parts.set_timeout(timeout);
+        // A list of changes has the values before and after.
+        let mut client =
+            ManifestsClient::new(channel).max_decoding_message_size(2 * MANIFEST_BYTES_MAX);
+        async move { client.apply_manifest_in_parts(parts).await }
+    };
+    let timeout = core.config.attempt_timeout;
+    core.send_with_retries(deadline, timeout, Repeat::IfDefinite, send)
+        .await
 }
 
 fn write_manifest(manifest: &Manifest, quotas: Option<&[Quota]>) -> v1::Manifest {

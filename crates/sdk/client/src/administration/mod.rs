@@ -2,7 +2,7 @@
 
 mod access;
 mod archive;
-mod cluster;
+pub(crate) mod cluster;
 mod compaction;
 mod connectors;
 mod first_record;
@@ -11,11 +11,11 @@ mod groups;
 mod manifests;
 mod nodes;
 mod offsets;
-mod owners;
+pub(crate) mod owners;
 mod placement;
 mod quotas;
 mod recoveries;
-mod replicas;
+pub(crate) mod replicas;
 mod replication;
 mod schemas;
 mod stop_check;
@@ -23,12 +23,10 @@ mod subscription_outcomes;
 mod subscription_results;
 mod subscription_state;
 mod subscriptions;
-mod topics;
+pub(crate) mod topics;
 mod transactions;
 mod verifications;
-mod zones;
-
-pub use archive::backups;
+pub(crate) mod zones;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,7 +78,7 @@ pub use stop_check::{StopCheck, StopObstacle, StopObstacleKind};
 pub use subscription_outcomes::{RedriveOutcome, RequestDetails, RequestOutcome, RewindOutcome};
 pub use subscription_results::{SubscriptionAnswer, SubscriptionResult, TestResult};
 pub use subscription_state::{DeliveryAttempt, SubscriptionPhase, SubscriptionState};
-pub(crate) use subscriptions::subscriptions_client;
+
 pub use subscriptions::{
     DetailedSubscription, NewSubscription, RedriveOptions, SubscriptionDescription,
     SubscriptionDetails, SubscriptionRequest, SubscriptionStart, SubscriptionsView,
@@ -92,7 +90,7 @@ pub use verifications::{
     DifferenceKind, KeyDifference, TableVerification, Verification, VerificationCounts,
     VerificationOutcome, VerifyOptions,
 };
-pub use zones::{GroupRisk, NearReplicas, PlacementRisks};
+pub use zones::{GroupRisk, PlacementRisks};
 
 use crate::core::Core;
 

@@ -7,9 +7,8 @@ use flotilla_protocol::v1;
 use flotilla_types::{NodeId, Timestamp};
 
 use super::Admin;
-use super::cluster::cluster_client;
 use crate::ClientError;
-use crate::core::{Repeat, within};
+use crate::core::Repeat;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeReport {
@@ -81,12 +80,7 @@ impl Admin {
         &self,
         request: v1::DescribeNodesRequest,
     ) -> Result<Vec<v1::NodeReport>, ClientError> {
-        let send = |channel, timeout| async move {
-            cluster_client(channel)
-                .describe_nodes(within(timeout, request))
-                .await
-        };
-        Ok(self.core.call(Repeat::Always, send).await?.nodes)
+        Ok(self.core.call(Repeat::Always, request).await?.nodes)
     }
 
     async fn node_reports(

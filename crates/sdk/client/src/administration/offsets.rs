@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_protocol::v1::fetch_client::FetchClient;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_types::{Offset, PartitionIndex, TopicName};
 
 use super::Admin;
 use crate::ClientError;
-use crate::core::within;
 
 /// How long a node may take. It waits 5 seconds for partitions without a leader.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -96,11 +94,7 @@ impl Admin {
         mut request: v1::ListOffsetsRequest,
     ) -> Result<Vec<v1::PartitionOffset>, ClientError> {
         request.isolation = self.core.isolation.into();
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { FetchClient::new(channel).list_offsets(request).await }
-        };
-        let response = self.core.call_slow(RESPONSE_TIMEOUT, send).await?;
+        let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
         Ok(response.offsets)
     }
 }

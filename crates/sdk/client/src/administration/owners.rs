@@ -2,15 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_protocol::v1::owners_client::OwnersClient;
 use flotilla_protocol::v1::set_owner_request::Work;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, Principal, PrincipalKind, WorkName};
-use tonic::{Code, Response};
 
 use super::Admin;
-use crate::core::{Repeat, within};
-use crate::{ClientError, NodeChannel};
+use crate::ClientError;
 
 /// The owner of a subscription or a connector, with whose rights the work is done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,17 +19,23 @@ pub struct WorkOwner {
     pub refusal: Option<String>,
     /// Access rules that the work needs and that the owner lacks. Work of an earlier release goes on without some of them.
     pub missing_rules: Vec<String>,
-    /// `None` for the administrators. Only nodes get its scopes and claims, and the following fields.
-    #[doc(hidden)]
+    pub(crate) rights: OwnerRights,
+}
+
+/// What a node needs to do the work with the rights of its owner.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(
+    not(feature = "internal"),
+    allow(unreachable_pub, reason = "only the module `internal` exports it")
+)]
+pub struct OwnerRights {
+    /// `None` for the administrators. Only nodes get its scopes and claims, and the other fields.
     pub principal: Option<Principal>,
     /// False if the work may use all secrets and any dead-letter topic.
-    #[doc(hidden)]
     pub is_restricted: bool,
     /// The secrets that restricted work may read.
-    #[doc(hidden)]
     pub secrets: BTreeSet<String>,
     /// Changes when the rights of the owner may have changed.
-    #[doc(hidden)]
     pub access_version: u64,
 }
 
@@ -121,11 +124,7 @@ impl Admin {
             create_key: change.create_key,
             delete_key: change.delete_key,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { if_supported(owners_client(channel).preview_access_change(request).await) }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call_if_supported(request).await?;
         Ok(response.map(|response| AccessPreview {
             stops: response.stops.into_iter().map(StoppedWork::read).collect(),
             warnings: response.warnings,
@@ -139,11 +138,7 @@ impl Admin {
             scopes: owner.scopes,
             claims: owner.claims.into_iter().collect(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { if_supported(owners_client(channel).set_owner(request).await) }
-        };
-        let response = self.core.call(Repeat::Always, send).await?.ok_or_else(|| {
+        let response = self.core.call_if_supported(request).await?.ok_or_else(|| {
             let message =
                 "the node runs an earlier release, which cannot change owners: upgrade it";
             ApiError::new(ErrorCode::InvalidArgument, message)
@@ -179,10 +174,12 @@ impl WorkOwner {
             name: owner.name,
             refusal: owner.refusal,
             missing_rules: owner.missing_rules,
-            principal,
-            is_restricted: owner.is_restricted,
-            secrets: owner.secrets.into_iter().collect(),
-            access_version: owner.access_version,
+            rights: OwnerRights {
+                principal,
+                is_restricted: owner.is_restricted,
+                secrets: owner.secrets.into_iter().collect(),
+                access_version: owner.access_version,
+            },
         }
     }
 }
@@ -200,16 +197,4 @@ impl StoppedWork {
 
 pub(crate) fn without_owners<T, D>(all: Vec<Owned<T, D>>) -> Vec<T> {
     all.into_iter().map(|owned| owned.work).collect()
-}
-
-fn owners_client(channel: NodeChannel) -> OwnersClient<NodeChannel> {
-    OwnersClient::new(channel)
-        .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
-}
-
-fn if_supported<T>(response: tonic::Result<Response<T>>) -> tonic::Result<Response<Option<T>>> {
-    match response {
-        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-        response => response.map(|response| response.map(Some)),
-    }
 }

@@ -6,9 +6,9 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{NodeDuty, NodeId, PartitionIndex, RaftGroupId, TopicName};
 
 use super::Admin;
-use super::cluster::{cluster_client, read_nodes};
+use super::cluster::read_nodes;
 use crate::ClientError;
-use crate::core::{Repeat, within};
+use crate::core::Repeat;
 
 /// The goal of a placement change. A goal that is already reached or in progress changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,11 +109,7 @@ impl Admin {
             dry_run: options.dry_run,
             if_placement_version: options.if_placement_version,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request);
-            async move { cluster_client(channel).change_placement(request).await }
-        };
-        self.core.call(repeat_of(options), send).await
+        self.core.call(repeat_of(options), request).await
     }
 }
 

@@ -1,14 +1,12 @@
 //! Quotas: limits on what one principal can use.
 
 use flotilla_config::{QuotaKind, QuotaLimits};
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::quotas_client::QuotasClient;
 use flotilla_types::NodeId;
 
 use super::{Admin, FieldChange, TopicChangeKind};
-use crate::core::{Repeat, within};
-use crate::{ClientError, NodeChannel};
+use crate::ClientError;
+use crate::core::Repeat;
 
 /// The limits that are set for a principal, or as a default.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -145,11 +143,8 @@ impl QuotaOptions {
 impl Admin {
     /// Lists all quotas if the caller may describe access, and otherwise those that apply to it.
     pub async fn list_quotas(&self) -> Result<Vec<Quota>, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(timeout, v1::ListQuotasRequest {});
-            async move { quotas_client(channel).list_quotas(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let request = v1::ListQuotasRequest {};
+        let response = self.core.call(Repeat::Always, request).await?;
         Ok(response.quotas.into_iter().map(Quota::read).collect())
     }
 
@@ -179,11 +174,7 @@ impl Admin {
             dry_run: options.dry_run,
             force: options.force,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { quotas_client(channel).change_quotas(request).await }
-        };
-        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        let response = self.core.call(Repeat::IfDefinite, request).await?;
         Ok(response.quotas.into_iter().map(Quota::read).collect())
     }
 
@@ -192,12 +183,9 @@ impl Admin {
         &self,
         principal: Option<&str>,
     ) -> Result<QuotaUsage, ClientError> {
-        let send = |channel, timeout| {
-            let principal = principal.map(str::to_owned);
-            let request = within(timeout, v1::DescribeQuotaUsageRequest { principal });
-            async move { quotas_client(channel).describe_quota_usage(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let principal = principal.map(str::to_owned);
+        let request = v1::DescribeQuotaUsageRequest { principal };
+        let response = self.core.call(Repeat::Always, request).await?;
         let uses = response.uses.into_iter().filter_map(|one| {
             Some(QuotaUse {
                 kind: QuotaKind::parse(&one.key).ok()?,
@@ -217,8 +205,4 @@ impl Admin {
                 .collect(),
         })
     }
-}
-
-fn quotas_client(channel: NodeChannel) -> QuotasClient<NodeChannel> {
-    QuotasClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }

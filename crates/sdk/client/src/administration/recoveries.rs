@@ -1,14 +1,10 @@
 //! The recoveries of a cluster from a lost majority.
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-use flotilla_protocol::v1::recoveries_client::RecoveriesClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{GroupId, NodeId, Offset, PartitionIndex, Timestamp, TopicName};
-use tonic::{Code, Response};
 
 use super::Admin;
 use crate::ClientError;
-use crate::core::{Repeat, within};
 
 /// One recovery: `flotilla recover` has made the surviving nodes a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,20 +76,14 @@ impl Admin {
     }
 
     async fn recoveries(&self, topic: Option<&TopicName>) -> Result<Vec<Recovery>, ClientError> {
-        let send = |channel, timeout| async move {
-            let topic = topic.map(ToString::to_string);
-            let request = within(timeout, v1::ListRecoveriesRequest { topic });
-            let client = RecoveriesClient::new(channel);
-            let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-            match client.list_recoveries(request).await {
-                // A cluster with nodes of an earlier release was never recovered.
-                Err(status) if status.code() == Code::Unimplemented => {
-                    Ok(Response::new(v1::ListRecoveriesResponse::default()))
-                }
-                response => response,
-            }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let topic = topic.map(ToString::to_string);
+        let request = v1::ListRecoveriesRequest { topic };
+        // A cluster with nodes of an earlier release was never recovered.
+        let response = self
+            .core
+            .call_if_supported(request)
+            .await?
+            .unwrap_or_default();
         let recoveries = response.recoveries.into_iter().map(read_recovery);
         Ok(recoveries.collect::<Result<_, _>>()?)
     }

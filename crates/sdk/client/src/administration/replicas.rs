@@ -1,7 +1,5 @@
 //! Replication factors, chosen replicas, and the moves that they cause.
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-use flotilla_protocol::v1::replica_admin_client::ReplicaAdminClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, NodeId, TopicName};
 use tonic::{Code, Status};
@@ -12,8 +10,8 @@ use super::placement::{
     repeat_of,
 };
 use super::topics::{NewTopic, TopicDescription, read_topic};
-use crate::core::{Repeat, within};
-use crate::{ClientError, NodeChannel, PartitionName};
+use crate::core::{Call, Repeat};
+use crate::{ClientError, PartitionName};
 
 /// The goal of [`Admin::change_replicas`]. A goal that is already reached or in progress changes nothing, and a new goal
 /// replaces an unfinished one.
@@ -212,17 +210,8 @@ impl Admin {
             replicas: replicas.iter().map(|nodes| write_nodes(nodes)).collect(),
             dry_run,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                explained(
-                    replica_client(channel)
-                        .add_assigned_partitions(request)
-                        .await,
-                )
-            }
-        };
-        self.core.call(Repeat::IfDefinite, send).await
+        let call = Call::new(&request).map_error(explain_unsupported);
+        self.core.call(Repeat::IfDefinite, call).await
     }
 
     async fn send_assigned_topic(
@@ -248,11 +237,8 @@ impl Admin {
             config: topic.config,
             dry_run,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { explained(replica_client(channel).create_assigned_topic(request).await) }
-        };
-        self.core.call(Repeat::IfDefinite, send).await
+        let call = Call::new(&request).map_error(explain_unsupported);
+        self.core.call(Repeat::IfDefinite, call).await
     }
 
     /// The moves of these topics. Without names, all moves that the caller may see.
@@ -260,11 +246,8 @@ impl Admin {
         let request = v1::ListMovesRequest {
             topics: topics.iter().map(TopicName::to_string).collect(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { explained(replica_client(channel).list_moves(request).await) }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let call = Call::new(&request).map_error(explain_unsupported);
+        let response = self.core.call(Repeat::Always, call).await?;
         let moves = response.moves.into_iter().map(|status| {
             let placement = status
                 .placement
@@ -296,17 +279,8 @@ impl Admin {
             dry_run: options.dry_run,
             if_placement_version: options.if_placement_version,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                explained(
-                    replica_client(channel)
-                        .set_replication_factor(request)
-                        .await,
-                )
-            }
-        };
-        Ok(self.core.call(repeat_of(options), send).await?.change)
+        let call = Call::new(&request).map_error(explain_unsupported);
+        Ok(self.core.call(repeat_of(options), call).await?.change)
     }
 
     async fn request_reassignments(
@@ -323,19 +297,12 @@ impl Admin {
             dry_run: options.dry_run,
             if_placement_version: options.if_placement_version,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { explained(replica_client(channel).reassign_partitions(request).await) }
-        };
-        Ok(self.core.call(repeat_of(options), send).await?.change)
+        let call = Call::new(&request).map_error(explain_unsupported);
+        Ok(self.core.call(repeat_of(options), call).await?.change)
     }
 }
 
-pub(super) fn replica_client(channel: NodeChannel) -> ReplicaAdminClient<NodeChannel> {
-    ReplicaAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-}
-
-pub(super) fn write_partition(name: &PartitionName) -> v1::TopicPartition {
+pub(crate) fn write_partition(name: &PartitionName) -> v1::TopicPartition {
     v1::TopicPartition {
         topic: name.topic.to_string(),
         index: name.partition.get(),
@@ -348,13 +315,11 @@ fn write_nodes(nodes: &[NodeId]) -> v1::ReplicaSet {
 }
 
 /// A node of an earlier release refuses these calls without a message.
-pub(super) fn explained<T>(response: Result<T, Status>) -> Result<T, Status> {
-    response.map_err(|status| match status.code() {
-        Code::Unimplemented => {
-            let message =
-                "the node runs an earlier release, which does not support this: upgrade all nodes";
-            ApiError::new(ErrorCode::InvalidArgument, message).into()
-        }
-        _ => status,
-    })
+pub(super) fn explain_unsupported(status: Status) -> Status {
+    if status.code() != Code::Unimplemented {
+        return status;
+    }
+    let message =
+        "the node runs an earlier release, which does not support this: upgrade all nodes";
+    ApiError::new(ErrorCode::InvalidArgument, message).into()
 }

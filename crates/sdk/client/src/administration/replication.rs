@@ -1,17 +1,16 @@
 //! How far the replicas of the partitions, the coordinators and the metadata are behind.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use flotilla_protocol::v1::group_replication::Subject;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{NodeId, PartitionIndex, RaftGroupId, TopicName};
-use tonic::{Code, Response};
+use futures::future::BoxFuture;
 
-use super::cluster::{cluster_client, read_nodes};
+use super::cluster::read_nodes;
 use super::{Admin, ClusterDescription, PartitionDescription, ReplicaDescription, Scope};
-use crate::core::{Repeat, within};
 use crate::{ClientError, PartitionName};
 
 /// A leader of an earlier release tells only a number of entries, each of which can be large. This many are in flight under load.
@@ -100,63 +99,39 @@ impl Admin {
         self.replication_in(Scope::Visible, partitions).await
     }
 
-    pub(crate) async fn replication_in(
-        &self,
+    pub(crate) fn replication_in<'a>(
+        &'a self,
         scope: Scope,
-        cluster: &ClusterDescription,
-    ) -> Result<Replication, ClientError> {
-        let visible_only = scope == Scope::Visible;
-        let send = |channel, timeout| async move {
-            let request = within(timeout, v1::DescribeReplicationRequest { visible_only });
-            match cluster_client(channel).describe_replication(request).await {
-                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-                response => response.map(|response| response.map(Some)),
+        cluster: &'a ClusterDescription,
+    ) -> BoxFuture<'a, Result<Replication, ClientError>> {
+        Box::pin(async move {
+            let visible_only = scope == Scope::Visible;
+            let request = v1::DescribeReplicationRequest { visible_only };
+            let Some(response) = self.core.call_if_supported(request).await? else {
+                return Ok(Replication::by_entries(cluster));
+            };
+            let mut replication = Replication {
+                groups: BTreeMap::new(),
+                unregistered_nodes: read_nodes(&response.unregistered_nodes),
+                earlier_release_nodes: read_nodes(&response.earlier_release_nodes),
+            };
+            let is_mixed = !replication.earlier_release_nodes.is_empty();
+            for group in response.groups {
+                if group.leader.is_some() || !is_mixed {
+                    replication
+                        .groups
+                        .insert(RaftGroupId::new(group.raft_group), read_group(group)?);
+                }
             }
-        };
-        let Some(response) = self.core.call(Repeat::Always, send).await? else {
-            return Ok(Replication::by_entries(cluster));
-        };
-        let mut replication = Replication {
-            groups: BTreeMap::new(),
-            unregistered_nodes: read_nodes(&response.unregistered_nodes),
-            earlier_release_nodes: read_nodes(&response.earlier_release_nodes),
-        };
-        let is_mixed = !replication.earlier_release_nodes.is_empty();
-        for group in response.groups {
-            if group.leader.is_some() || !is_mixed {
-                replication
-                    .groups
-                    .insert(RaftGroupId::new(group.raft_group), read_group(group)?);
-            }
-        }
-        replication.add_missing_partitions(cluster);
-        Ok(replication)
-    }
-
-    /// The replicas of partitions that a node has seen lag a moment ago. Only for interfaces of a node.
-    #[doc(hidden)]
-    pub async fn list_lagging_replicas(
-        &self,
-    ) -> Result<BTreeSet<(PartitionName, NodeId)>, ClientError> {
-        let send = |channel, timeout| async move {
-            let request = within(timeout, v1::ListLaggingReplicasRequest {});
-            cluster_client(channel).list_lagging_replicas(request).await
-        };
-        let replicas = self.core.call(Repeat::Always, send).await?.replicas;
-        let replicas = replicas.into_iter().map(|replica| {
-            let partition = replica
-                .partition
-                .ok_or_else(|| ClientError::missing("a partition"))?;
-            Ok((read_name(&partition)?, NodeId::new(replica.node_id)))
-        });
-        replicas.collect()
+            replication.add_missing_partitions(cluster);
+            Ok(replication)
+        })
     }
 }
 
 impl Replication {
     /// What follows from a description alone, as in a cluster of an earlier release.
-    #[doc(hidden)]
-    pub fn by_entries(cluster: &ClusterDescription) -> Self {
+    pub(crate) fn by_entries(cluster: &ClusterDescription) -> Self {
         let mut replication = Self {
             groups: BTreeMap::new(),
             unregistered_nodes: Vec::new(),

@@ -1,13 +1,11 @@
 //! Schemas: validation of the records of a topic.
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::schema_admin_client::SchemaAdminClient;
 use flotilla_types::{Timestamp, TopicName};
 
 use super::Admin;
-use crate::core::{Repeat, within};
-use crate::{ClientError, NodeChannel};
+use crate::ClientError;
+use crate::core::Repeat;
 
 /// The result of registering a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,11 +71,7 @@ impl Admin {
             None => Repeat::Always,
             Some(_) => Repeat::IfDefinite,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { schema_client(channel).register_schema(request).await }
-        };
-        let response = self.core.call(repeat, send).await?;
+        let response = self.core.call(repeat, request).await?;
         let registered = RegisteredSchema {
             version: response.version,
             created: response.created,
@@ -90,11 +84,7 @@ impl Admin {
         let request = v1::ListSchemasRequest {
             topic: topic.to_string(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { schema_client(channel).list_schemas(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         let versions = response.versions.into_iter().map(|version| SchemaVersion {
             version: version.version,
             schema: version.schema,
@@ -114,18 +104,10 @@ impl Admin {
             topic: topic.to_string(),
             schema: schema.to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { schema_client(channel).check_schema(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         Ok(CheckedSchema {
             version: response.version,
             is_new: response.is_new,
         })
     }
-}
-
-fn schema_client(channel: NodeChannel) -> SchemaAdminClient<NodeChannel> {
-    SchemaAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }

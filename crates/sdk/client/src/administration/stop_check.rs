@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use flotilla_protocol::ApiError;
 use flotilla_types::{ErrorCode, NodeId};
+use futures::future::BoxFuture;
 
 use super::{Admin, GroupReplication, ReplicaLag, ReplicaState, Replication};
 use crate::ClientError;
@@ -50,11 +51,16 @@ impl Admin {
     /// Checks whether every group in which the node votes keeps a majority of connected and current voters without it. What is
     /// unknown is an obstacle. The result holds for now, and for one node at a time.
     pub async fn check_stop(&self, node: NodeId) -> Result<StopCheck, ClientError> {
-        let cluster = self.describe_cluster().await?;
-        let replication = self.describe_replication(&cluster).await?;
-        let mut check = StopCheck::of(node, &replication);
-        if cluster.metadata_leader.is_none() {
-            check.obstacles.push(StopObstacle {
+        self.check_stop_boxed(node).await
+    }
+
+    fn check_stop_boxed(&self, node: NodeId) -> BoxFuture<'_, Result<StopCheck, ClientError>> {
+        Box::pin(async move {
+            let cluster = self.describe_cluster().await?;
+            let replication = self.describe_replication(&cluster).await?;
+            let mut check = StopCheck::of(node, &replication);
+            if cluster.metadata_leader.is_none() {
+                check.obstacles.push(StopObstacle {
                 kind: StopObstacleKind::NoLeader,
                 reason: format!(
                     "node {} does not have the latest metadata, so it may not know all replicas",
@@ -62,18 +68,19 @@ impl Admin {
                 ),
                 groups: Vec::new(),
             });
-            return Ok(check);
-        }
-        let known = cluster.nodes.iter().map(|known| &known.id);
-        let mut known = known
-            .chain(&cluster.removed_nodes)
-            .chain(&replication.unregistered_nodes);
-        if !known.any(|id| *id == node) {
-            let message =
-                format!("there is no node {node}: `flotilla cluster status` lists the nodes");
-            return Err(ApiError::new(ErrorCode::UnknownNode, message).into());
-        }
-        Ok(check)
+                return Ok(check);
+            }
+            let known = cluster.nodes.iter().map(|known| &known.id);
+            let mut known = known
+                .chain(&cluster.removed_nodes)
+                .chain(&replication.unregistered_nodes);
+            if !known.any(|id| *id == node) {
+                let message =
+                    format!("there is no node {node}: `flotilla cluster status` lists the nodes");
+                return Err(ApiError::new(ErrorCode::UnknownNode, message).into());
+            }
+            Ok(check)
+        })
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use flotilla_protocol::v1::subscription_answer::Kind;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, WorkName};
+use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::{Admin, RedriveOptions, SubscriptionRequest};
@@ -70,29 +71,31 @@ impl Admin {
         }
     }
 
-    async fn ask(
-        &self,
-        name: &WorkName,
-        request: &SubscriptionRequest,
-    ) -> Result<SubscriptionResult, ClientError> {
-        let number = self.request_subscription(name, request).await?;
-        let started = Instant::now();
-        loop {
-            let described = self.describe_subscription(name).await?;
-            let replies = described.state.into_iter().flat_map(|state| state.answers);
-            if let Some(reply) = replies.into_iter().find(|reply| reply.request == number) {
-                return Ok(reply.result);
+    fn ask<'a>(
+        &'a self,
+        name: &'a WorkName,
+        request: &'a SubscriptionRequest,
+    ) -> BoxFuture<'a, Result<SubscriptionResult, ClientError>> {
+        Box::pin(async move {
+            let number = self.request_subscription(name, request).await?;
+            let started = Instant::now();
+            loop {
+                let described = self.describe_subscription(name).await?;
+                let replies = described.state.into_iter().flat_map(|state| state.answers);
+                if let Some(reply) = replies.into_iter().find(|reply| reply.request == number) {
+                    return Ok(reply.result);
+                }
+                let timeout = described.config.attempt_timeout + REPLY_TIMEOUT;
+                if started.elapsed() > timeout {
+                    let message = format!(
+                        "the node that delivers subscription {name} has not answered within {} s",
+                        timeout.as_secs()
+                    );
+                    return Err(ApiError::new(ErrorCode::Timeout, message).into());
+                }
+                sleep(POLL_INTERVAL).await;
             }
-            let timeout = described.config.attempt_timeout + REPLY_TIMEOUT;
-            if started.elapsed() > timeout {
-                let message = format!(
-                    "the node that delivers subscription {name} has not answered within {} s",
-                    timeout.as_secs()
-                );
-                return Err(ApiError::new(ErrorCode::Timeout, message).into());
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+        })
     }
 }
 

@@ -117,8 +117,7 @@ impl SubscriptionState {
     }
 
     /// Like [`Self::to_report`], with the outcomes of requests by their numbers.
-    #[doc(hidden)]
-    pub fn to_report_with(&self, outcomes: &BTreeMap<u64, RequestOutcome>) -> Bytes {
+    pub(crate) fn to_report_with(&self, outcomes: &BTreeMap<u64, RequestOutcome>) -> Bytes {
         let attempts = self.last_attempts.iter().map(DeliveryAttempt::write);
         let saved = self.saved_before.iter();
         let saved = saved.map(|(partition, offset)| (partition.get(), offset.get()));

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use flotilla_config::{DeliveryOptions, EndpointOptions, SubscriptionConfig, SubscriptionSettings};
 use flotilla_protocol::v1::create_subscription_request::{Earliest, Start};
-use flotilla_protocol::v1::subscriptions_client::SubscriptionsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, Timestamp, TopicName, WorkName};
 
@@ -13,8 +12,8 @@ use super::Admin;
 use super::owners::{Owned, WorkOwner, without_owners};
 use super::subscription_outcomes::RequestDetails;
 use super::subscription_state::SubscriptionState;
-use crate::core::{Repeat, within};
-use crate::{ClientError, NodeChannel, Offset, PartitionIndex};
+use crate::core::{Call, Repeat};
+use crate::{ClientError, Offset, PartitionIndex};
 
 /// A new subscription.
 #[derive(Clone, Debug)]
@@ -161,15 +160,7 @@ impl Admin {
             config: new.config,
             start,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                subscriptions_client(channel)
-                    .create_subscription(request)
-                    .await
-            }
-        };
-        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        let response = self.core.call(Repeat::IfDefinite, request).await?;
         read_response(response.subscription)
     }
 
@@ -196,15 +187,7 @@ impl Admin {
             set,
             reset,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                subscriptions_client(channel)
-                    .alter_subscription(request)
-                    .await
-            }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         read_response(response.subscription)
     }
 
@@ -213,15 +196,7 @@ impl Admin {
         let request = v1::DeleteSubscriptionRequest {
             name: name.to_string(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                subscriptions_client(channel)
-                    .delete_subscription(request)
-                    .await
-            }
-        };
-        self.core.call(Repeat::IfDefinite, send).await.map(drop)
+        self.core.call(Repeat::IfDefinite, request).await.map(drop)
     }
 
     /// Lists all subscriptions with their last reported state, sorted by name.
@@ -278,15 +253,7 @@ impl Admin {
             name: name.to_string(),
             request: Some(v1::SubscriptionRequest { kind: Some(kind) }),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                subscriptions_client(channel)
-                    .request_subscription(request)
-                    .await
-            }
-        };
-        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        let response = self.core.call(Repeat::IfDefinite, request).await?;
         Ok(response.number)
     }
 
@@ -300,15 +267,7 @@ impl Admin {
             name: name.to_string(),
             number,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                subscriptions_client(channel)
-                    .finish_subscription_request(request)
-                    .await
-            }
-        };
-        self.core.call(Repeat::Always, send).await.map(drop)
+        self.core.call(Repeat::Always, request).await.map(drop)
     }
 
     /// Waits until a subscription is created, altered or deleted, or its requests change. Returns all subscriptions
@@ -329,29 +288,22 @@ impl Admin {
     }
 
     /// Like [`Self::watch_subscriptions`], with the owners. Nodes are also told when the rights of an owner change.
-    #[doc(hidden)]
-    pub async fn watch_owned_subscriptions(
+    pub(crate) async fn watch_owned_subscriptions(
         &self,
         known_version: u64,
         wait: Duration,
         sealed_secrets: bool,
     ) -> Result<(u64, Vec<DetailedSubscription>), ClientError> {
-        let send = |channel, timeout: Duration| {
+        let call = Call::per_attempt(|timeout| {
             // Leaves time for the response.
             let wait = wait.min(timeout / 2);
-            let request = v1::WatchSubscriptionsRequest {
+            v1::WatchSubscriptionsRequest {
                 known_version,
                 max_wait_ms: wait.as_millis() as u32,
                 sealed_secrets,
-            };
-            let request = within(timeout, request);
-            async move {
-                subscriptions_client(channel)
-                    .watch_subscriptions(request)
-                    .await
             }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        });
+        let response = self.core.call(Repeat::Always, call).await?;
         let subscriptions = response.subscriptions.into_iter().map(read_owned);
         Ok((response.version, subscriptions.collect::<Result<_, _>>()?))
     }
@@ -360,24 +312,11 @@ impl Admin {
         &self,
         names: Vec<String>,
     ) -> Result<Vec<DetailedSubscription>, ClientError> {
-        let send = |channel, timeout| {
-            let names = names.clone();
-            let request = within(timeout, v1::ListSubscriptionsRequest { names });
-            async move {
-                subscriptions_client(channel)
-                    .list_subscriptions(request)
-                    .await
-            }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let request = v1::ListSubscriptionsRequest { names };
+        let response = self.core.call(Repeat::Always, request).await?;
         let subscriptions = response.subscriptions.into_iter().map(read_owned);
         subscriptions.collect()
     }
-}
-
-pub(crate) fn subscriptions_client(channel: NodeChannel) -> SubscriptionsClient<NodeChannel> {
-    SubscriptionsClient::new(channel)
-        .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
 }
 
 fn read_response(

@@ -1,20 +1,16 @@
 //! Topics: create, describe, list, alter, delete.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
 use flotilla_protocol::v1::validate_topic_change_request::Change;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{Offset, PartitionIndex, TopicId, TopicName};
-use tonic::Request;
 
 use super::Admin;
 use super::cluster::{PartitionLeader, read_leader, read_nodes};
-use super::replicas::explained;
-use crate::core::{Repeat, within};
-use crate::{ClientError, NodeChannel};
+use super::replicas::explain_unsupported;
+use crate::ClientError;
+use crate::core::{Call, Repeat};
 
 /// A topic to be created.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,11 +98,7 @@ impl Admin {
     /// Creates a topic. Returns when the partitions have leaders.
     pub async fn create_topic(&self, topic: NewTopic) -> Result<TopicDescription, ClientError> {
         let request = write_new_topic(topic);
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { topic_client(channel).create_topic(request).await }
-        };
-        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        let response = self.core.call(Repeat::IfDefinite, request).await?;
         read_topic(response.topic)
     }
 
@@ -123,11 +115,7 @@ impl Admin {
             partition: partition.get(),
             before_offset: before.map(Offset::get),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { topic_client(channel).delete_records(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         Ok(Offset::new(response.log_start))
     }
 
@@ -149,18 +137,6 @@ impl Admin {
             values: topic.config,
             explicit_keys: topic.explicit_keys,
         })
-    }
-
-    /// A topic, and the keys of its configuration that were set. Only for interfaces of a node.
-    #[doc(hidden)]
-    pub async fn describe_topic_with_keys(
-        &self,
-        name: &TopicName,
-    ) -> Result<(TopicDescription, Vec<String>), ClientError> {
-        let described = self.descriptions(std::slice::from_ref(name)).await?.pop();
-        let mut topic = read_result(described.and_then(|described| described.result))?;
-        let keys = std::mem::take(&mut topic.explicit_keys);
-        Ok((read_topic(Some(topic))?, keys))
     }
 
     /// Fails as [`Self::create_topic`] would, and creates nothing.
@@ -197,26 +173,19 @@ impl Admin {
         let request = v1::ValidateTopicChangeRequest {
             change: Some(change),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { explained(topic_client(channel).validate_topic_change(request).await) }
-        };
-        self.core.call(Repeat::Always, send).await?;
+        let call = Call::new(&request).map_error(explain_unsupported);
+        self.core.call(Repeat::Always, call).await?;
         Ok(())
     }
 
-    async fn descriptions(
+    pub(crate) async fn descriptions(
         &self,
         names: &[TopicName],
     ) -> Result<Vec<v1::TopicDescription>, ClientError> {
         let request = v1::DescribeTopicsRequest {
             names: names.iter().map(TopicName::to_string).collect(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { topic_client(channel).describe_topics(request).await }
-        };
-        Ok(self.core.call(Repeat::Always, send).await?.topics)
+        Ok(self.core.call(Repeat::Always, request).await?.topics)
     }
 
     /// Describes one topic.
@@ -233,24 +202,11 @@ impl Admin {
         self.ask_for_topics(v1::ListTopicsRequest::default()).await
     }
 
-    /// Also lists the internal topics that the caller may describe. Only for interfaces of a node.
-    #[doc(hidden)]
-    pub async fn list_topics_with_internal(&self) -> Result<Vec<TopicSummary>, ClientError> {
-        self.ask_for_topics(v1::ListTopicsRequest {
-            include_internal: true,
-        })
-        .await
-    }
-
-    async fn ask_for_topics(
+    pub(crate) async fn ask_for_topics(
         &self,
         request: v1::ListTopicsRequest,
     ) -> Result<Vec<TopicSummary>, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(timeout, request);
-            async move { topic_client(channel).list_topics(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         response.topics.into_iter().map(read_summary).collect()
     }
 
@@ -266,11 +222,7 @@ impl Admin {
             set,
             reset,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { topic_client(channel).alter_topic(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         read_topic(response.topic)
     }
 
@@ -284,11 +236,7 @@ impl Admin {
             name: name.to_string(),
             partitions,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { topic_client(channel).add_partitions(request).await }
-        };
-        let response = self.core.call(Repeat::IfDefinite, send).await?;
+        let response = self.core.call(Repeat::IfDefinite, request).await?;
         read_topic(response.topic)
     }
 
@@ -297,17 +245,9 @@ impl Admin {
         let request = v1::DeleteTopicRequest {
             name: name.to_string(),
         };
-        let send = |channel: NodeChannel, timeout: Duration| {
-            let request: Request<v1::DeleteTopicRequest> = within(timeout, request.clone());
-            async move { topic_client(channel).delete_topic(request).await }
-        };
-        self.core.call(Repeat::IfDefinite, send).await?;
+        self.core.call(Repeat::IfDefinite, request).await?;
         Ok(())
     }
-}
-
-fn topic_client(channel: NodeChannel) -> TopicAdminClient<NodeChannel> {
-    TopicAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }
 
 fn write_new_topic(topic: NewTopic) -> v1::CreateTopicRequest {
@@ -327,7 +267,9 @@ fn read_description(
     Ok((name, topic))
 }
 
-fn read_result(result: Option<v1::topic_description::Result>) -> Result<v1::Topic, ClientError> {
+pub(crate) fn read_result(
+    result: Option<v1::topic_description::Result>,
+) -> Result<v1::Topic, ClientError> {
     match result {
         Some(v1::topic_description::Result::Topic(topic)) => Ok(topic),
         Some(v1::topic_description::Result::Error(error)) => Err(ApiError::from(error).into()),
@@ -335,7 +277,7 @@ fn read_result(result: Option<v1::topic_description::Result>) -> Result<v1::Topi
     }
 }
 
-pub(super) fn read_topic(topic: Option<v1::Topic>) -> Result<TopicDescription, ClientError> {
+pub(crate) fn read_topic(topic: Option<v1::Topic>) -> Result<TopicDescription, ClientError> {
     let topic = topic.ok_or_else(|| ClientError::missing("the topic"))?;
     let partitions = topic
         .partitions

@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{GroupId, PartitionIndex, TopicName};
-use tonic::{Code, Response};
 
 use super::Admin;
-use crate::core::{Repeat, within};
-use crate::transactions::transactions_client;
+use crate::core::Repeat;
 use crate::{ClientError, PartitionName};
 
 /// A transactional id with its latest transaction.
@@ -79,16 +77,9 @@ impl Admin {
         &self,
         id: &str,
     ) -> Result<TransactionDescription, ClientError> {
-        let send = |channel, timeout| {
-            let transactional_id = id.to_owned();
-            let request = within(timeout, v1::DescribeTransactionRequest { transactional_id });
-            async move {
-                transactions_client(channel)
-                    .describe_transaction(request)
-                    .await
-            }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let transactional_id = id.to_owned();
+        let request = v1::DescribeTransactionRequest { transactional_id };
+        let response = self.core.call(Repeat::Always, request).await?;
         let summary = response.summary;
         let summary = summary.ok_or_else(|| ClientError::missing("the transaction"))?;
         let mut partitions = Vec::new();
@@ -108,17 +99,10 @@ impl Admin {
 
     /// Aborts the open transaction of this id, as its timeout would. Its producer can no longer commit it.
     pub async fn abort_transaction(&self, id: &str) -> Result<(), ClientError> {
-        let send = |channel, timeout| {
-            let transactional_id = id.to_owned();
-            let request = within(timeout, v1::AbortTransactionRequest { transactional_id });
-            async move {
-                transactions_client(channel)
-                    .abort_transaction(request)
-                    .await
-            }
-        };
+        let transactional_id = id.to_owned();
+        let request = v1::AbortTransactionRequest { transactional_id };
         // A repetition could abort the producer's next transaction.
-        self.core.call(Repeat::IfDefinite, send).await?;
+        self.core.call(Repeat::IfDefinite, request).await?;
         Ok(())
     }
 
@@ -126,22 +110,13 @@ impl Admin {
         &self,
         include_finished: bool,
     ) -> Result<Vec<TransactionSummary>, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(timeout, v1::ListTransactionsRequest { include_finished });
-            async move {
-                let listed = transactions_client(channel)
-                    .list_transactions(request)
-                    .await;
-                match listed {
-                    // A cluster with a node of an earlier release has no transactions.
-                    Err(status) if status.code() == Code::Unimplemented => {
-                        Ok(Response::new(v1::ListTransactionsResponse::default()))
-                    }
-                    listed => listed,
-                }
-            }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let request = v1::ListTransactionsRequest { include_finished };
+        // A cluster with a node of an earlier release has no transactions.
+        let response = self
+            .core
+            .call_if_supported(request)
+            .await?
+            .unwrap_or_default();
         Ok(response
             .transactions
             .into_iter()

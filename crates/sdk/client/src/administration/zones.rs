@@ -1,21 +1,14 @@
 //! The zones of nodes, and the groups that survive fewer failures than they should.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use flotilla_protocol::v1::placement_risk::Subject;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{NodeId, PartitionIndex, TopicName};
-use tonic::{Code, Response};
 
-use super::cluster::{read_kafka_node, read_nodes};
-use super::replicas::{replica_client, write_partition};
-use super::{Admin, KafkaNode, MoveSubject};
-use crate::core::{Repeat, within};
+use super::cluster::read_nodes;
+use super::{Admin, MoveSubject};
 use crate::{ClientError, PartitionName};
-
-/// Timeout for a node in the same process.
-const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The weak points of the placement of replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,17 +41,6 @@ pub struct GroupRisk {
     pub is_moving: bool,
 }
 
-/// Where a consumer in some zone should read, according to one node.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct NearReplicas {
-    /// For partitions that the node leads.
-    pub nodes: BTreeMap<PartitionName, KafkaNode>,
-    /// Partitions that the node follows without contact to a leader.
-    pub cut_off: Vec<PartitionName>,
-}
-
 impl Admin {
     /// The zone of each node that has one.
     pub async fn list_zones(&self) -> Result<BTreeMap<NodeId, String>, ClientError> {
@@ -67,14 +49,8 @@ impl Admin {
 
     /// `None` if the node that responded runs an earlier release.
     pub async fn list_placement_risks(&self) -> Result<Option<PlacementRisks>, ClientError> {
-        let send = |channel, timeout| async move {
-            let request = within(timeout, v1::ListPlacementRisksRequest {});
-            match replica_client(channel).list_placement_risks(request).await {
-                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-                response => response.map(|response| response.map(Some)),
-            }
-        };
-        let Some(response) = self.core.call(Repeat::Always, send).await? else {
+        let request = v1::ListPlacementRisksRequest {};
+        let Some(response) = self.core.call_if_supported(request).await? else {
             return Ok(None);
         };
         let groups = response.risks.into_iter().map(read_risk);
@@ -82,46 +58,6 @@ impl Admin {
             groups: groups.collect::<Result<_, _>>()?,
             zones: read_zones(&response.nodes),
         }))
-    }
-
-    /// The id of the cluster, and all nodes with their zones. Only for interfaces of a node.
-    #[doc(hidden)]
-    pub async fn list_kafka_nodes_with_zones(
-        &self,
-    ) -> Result<(String, Vec<(KafkaNode, Option<String>)>), ClientError> {
-        let response = self.ask_for_node_list().await?;
-        let nodes = response.nodes.into_iter().map(|mut node| {
-            let zone = Some(std::mem::take(&mut node.zone)).filter(|zone| !zone.is_empty());
-            (read_kafka_node(node), zone)
-        });
-        Ok((response.cluster_id, nodes.collect()))
-    }
-
-    /// Asks the first node once. Only for interfaces of a node.
-    #[doc(hidden)]
-    pub async fn find_near_replicas(
-        &self,
-        zone: &str,
-        partitions: &[PartitionName],
-    ) -> Result<NearReplicas, ClientError> {
-        let request = v1::FindNearReplicasRequest {
-            zone: zone.to_owned(),
-            partitions: partitions.iter().map(write_partition).collect(),
-        };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { replica_client(channel).find_near_replicas(request).await }
-        };
-        let response = self.core.attempt_nth(0, LOCAL_TIMEOUT, &send).await?;
-        let nodes = response.replicas.into_iter().filter_map(|near| {
-            let name = read_partition(&near.partition?).ok()?;
-            Some((name, read_kafka_node(near.node?)))
-        });
-        let cut_off = response.cut_off.iter().map(read_partition);
-        Ok(NearReplicas {
-            nodes: nodes.collect(),
-            cut_off: cut_off.collect::<Result<_, _>>()?,
-        })
     }
 }
 
@@ -132,7 +68,7 @@ fn read_zones(nodes: &[v1::Node]) -> BTreeMap<NodeId, String> {
         .collect()
 }
 
-fn read_partition(name: &v1::TopicPartition) -> Result<PartitionName, ApiError> {
+pub(crate) fn read_partition(name: &v1::TopicPartition) -> Result<PartitionName, ApiError> {
     let topic = TopicName::parse(&name.topic)?;
     Ok(PartitionName::new(topic, PartitionIndex::new(name.index)))
 }

@@ -17,6 +17,7 @@ use std::sync::{Arc, OnceLock};
 use flotilla_protocol::OffsetSpec;
 use flotilla_types::{Offset, PartitionIndex, TopicId, TopicName};
 use futures::Stream;
+use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -105,8 +106,7 @@ impl Consumer {
     }
 
     /// Like [`assign`](Self::assign), but only for the topic with this id. Another topic with the same name is not read.
-    #[doc(hidden)]
-    pub fn assign_in(
+    pub(crate) fn assign_in(
         &mut self,
         topic: (&TopicName, TopicId),
         partition: PartitionIndex,
@@ -190,8 +190,8 @@ impl Consumer {
     }
 
     /// Like [`poll`](Self::poll), but returns the rest of one batch, so that the consumer keeps no decoded records.
-    #[doc(hidden)]
-    pub async fn poll_batch(&mut self) -> Result<Vec<ConsumerRecord>, ClientError> {
+    #[cfg(feature = "internal")]
+    pub(crate) async fn poll_batch(&mut self) -> Result<Vec<ConsumerRecord>, ClientError> {
         let mut records = Vec::new();
         if self.wait_for_records().await? {
             self.take_from_current(usize::MAX, &mut records);
@@ -299,23 +299,33 @@ impl Consumer {
         if let Some(error) = self.postponed.take() {
             return Err(error);
         }
-        loop {
-            if self.has_record()? {
-                return Ok(true);
-            }
-            if let Some(current) = &mut self.current {
-                current.finish_deferred().await;
-                continue;
-            }
-            match self.queue.try_recv() {
-                Ok(fetched) => self.take_in(fetched)?,
-                Err(_) if self.has_ended() => return Ok(false),
-                Err(_) => {
-                    let fetched = self.queue.recv().await;
-                    self.take_in(fetched.expect("self holds a sending half"))?;
+        if self.has_record()? {
+            return Ok(true);
+        }
+        self.receive_records().await
+    }
+
+    /// The part of [`wait_for_records`](Self::wait_for_records) that waits.
+    fn receive_records(&mut self) -> BoxFuture<'_, Result<bool, ClientError>> {
+        Box::pin(async move {
+            loop {
+                if self.has_record()? {
+                    return Ok(true);
+                }
+                if let Some(current) = &mut self.current {
+                    current.finish_deferred().await;
+                    continue;
+                }
+                match self.queue.try_recv() {
+                    Ok(fetched) => self.take_in(fetched)?,
+                    Err(_) if self.has_ended() => return Ok(false),
+                    Err(_) => {
+                        let fetched = self.queue.recv().await;
+                        self.take_in(fetched.expect("self holds a sending half"))?;
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Takes available records, up to `count`.

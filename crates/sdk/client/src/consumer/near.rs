@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::replica_admin_client::ReplicaAdminClient;
 use tokio::time::Instant;
 
-use crate::core::{Core, within};
-use crate::{NodeChannel, PartitionName};
+use crate::PartitionName;
+use crate::core::Core;
 
 /// Timeout for the leader to name a replica. Reading from the leader is better than waiting.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,23 +56,15 @@ async fn ask_leader(core: &Core, zone: &str, source: &PartitionName) -> Option<S
     if !route.no_forward {
         return None;
     }
-    let send = |channel: NodeChannel, timeout| {
-        let request = v1::FindNearReplicasRequest {
-            zone: zone.to_owned(),
-            partitions: vec![v1::TopicPartition {
-                topic: source.topic.to_string(),
-                index: source.partition.get(),
-            }],
-        };
-        let request = within(timeout, request);
-        async move {
-            ReplicaAdminClient::new(channel)
-                .find_near_replicas(request)
-                .await
-        }
+    let request = v1::FindNearReplicasRequest {
+        zone: zone.to_owned(),
+        partitions: vec![v1::TopicPartition {
+            topic: source.topic.to_string(),
+            index: source.partition.get(),
+        }],
     };
     let mut response = core
-        .attempt(&route.address, ASK_TIMEOUT, &send)
+        .attempt(&route.address, ASK_TIMEOUT, request)
         .await
         .ok()?;
     let address = response.replicas.pop()?.node?.client_address;

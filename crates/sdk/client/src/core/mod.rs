@@ -1,18 +1,21 @@
 //! The state that all handles of a client share, and how calls are sent and retried.
 
+mod call;
 pub(crate) mod copies;
 mod service_leaders;
 
-use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::ApiError;
 use flotilla_protocol::v1::IsolationLevel;
+use flotilla_protocol::{ApiError, Rpc, WireMessage};
 use flotilla_types::ErrorCode;
+use futures::future::BoxFuture;
 use tokio::time::{self, Instant};
-use tonic::{Request, Response, Status};
+use tonic::{Response, Status};
 
+pub(crate) use call::Call;
+use call::{Encoded, EncodedCall, IntoCall, ResponseFuture};
 pub(crate) use service_leaders::Destination;
 use service_leaders::ServiceLeaders;
 
@@ -149,48 +152,105 @@ impl Core {
     }
 
     /// Sends a call that any node can handle. Retries on the other nodes in turn, as far as `repeat` allows.
-    pub(crate) async fn call<T, F, Fut>(&self, repeat: Repeat, send: F) -> Result<T, ClientError>
-    where
-        T: Debug,
-        F: Fn(NodeChannel, Duration) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
-        self.call_until(self.deadline(), repeat, send).await
-    }
-
-    /// Like [`call`](Self::call) with [`Repeat::Always`]. Each node gets at least this time to respond.
-    pub(crate) async fn call_slow<T, F, Fut>(
-        &self,
-        response_timeout: Duration,
-        send: F,
-    ) -> Result<T, ClientError>
-    where
-        T: Debug,
-        F: Fn(NodeChannel, Duration) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
-        let response_timeout = response_timeout.max(self.config.attempt_timeout);
-        self.call_within(self.deadline(), response_timeout, Repeat::Always, send)
-            .await
+    pub(crate) fn call<'a, C: IntoCall<'a>>(
+        &'a self,
+        repeat: Repeat,
+        call: C,
+    ) -> ResponseFuture<'a, C::Response, ClientError> {
+        self.call_until(self.deadline(), repeat, call)
     }
 
     /// Like [`call`](Self::call), with an explicit deadline.
-    pub(crate) async fn call_until<T, F, Fut>(
-        &self,
+    pub(crate) fn call_until<'a, C: IntoCall<'a>>(
+        &'a self,
         deadline: Instant,
         repeat: Repeat,
-        send: F,
-    ) -> Result<T, ClientError>
-    where
-        T: Debug,
-        F: Fn(NodeChannel, Duration) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
-        self.call_within(deadline, self.config.attempt_timeout, repeat, send)
-            .await
+        call: C,
+    ) -> ResponseFuture<'a, C::Response, ClientError> {
+        ResponseFuture::new(self.call_encoded(deadline, Duration::ZERO, repeat, call.into_call()))
     }
 
-    async fn call_within<T, F, Fut>(
+    /// Like [`call`](Self::call) with [`Repeat::Always`]. Each node gets at least this time to respond.
+    pub(crate) fn call_slow<'a, C: IntoCall<'a>>(
+        &'a self,
+        response_timeout: Duration,
+        call: C,
+    ) -> ResponseFuture<'a, C::Response, ClientError> {
+        let call = call.into_call();
+        ResponseFuture::new(self.call_encoded(
+            self.deadline(),
+            response_timeout,
+            Repeat::Always,
+            call,
+        ))
+    }
+
+    /// Like [`call`](Self::call) with [`Repeat::Always`]. `None` if the node runs a release that does not have the call.
+    pub(crate) async fn call_if_supported<R>(
+        &self,
+        request: R,
+    ) -> Result<Option<R::Response>, ClientError>
+    where
+        R: Rpc<Response: WireMessage> + WireMessage,
+    {
+        let call = request.into_call().optional();
+        let response = self.call_encoded(self.deadline(), Duration::ZERO, Repeat::Always, call);
+        response.await?.map(call::decode).transpose()
+    }
+
+    /// Sends a call to this node once.
+    pub(crate) fn attempt<'a, C: IntoCall<'a>>(
+        &'a self,
+        address: &str,
+        timeout: Duration,
+        call: C,
+    ) -> ResponseFuture<'a, C::Response, ApiError> {
+        ResponseFuture::new(self.attempt_encoded(address, timeout, call.into_call()))
+    }
+
+    /// Sends a call to one node, chosen by the number of the attempt.
+    pub(crate) fn attempt_nth<'a, C: IntoCall<'a>>(
+        &'a self,
+        nth: usize,
+        timeout: Duration,
+        call: C,
+    ) -> ResponseFuture<'a, C::Response, ApiError> {
+        self.attempt(&self.nth_address(nth), timeout, call)
+    }
+
+    pub(crate) fn nth_address(&self, nth: usize) -> String {
+        let mut addresses = self.metadata.addresses();
+        addresses.swap_remove(nth % addresses.len())
+    }
+
+    fn call_encoded<'a>(
+        &'a self,
+        deadline: Instant,
+        response_timeout: Duration,
+        repeat: Repeat,
+        call: EncodedCall<'a>,
+    ) -> BoxFuture<'a, Result<Encoded, ClientError>> {
+        let response_timeout = response_timeout.max(self.config.attempt_timeout);
+        let send = move |channel, timeout| call.send(channel, timeout);
+        Box::pin(self.send_with_retries(deadline, response_timeout, repeat, send))
+    }
+
+    fn attempt_encoded<'a>(
+        &'a self,
+        address: &str,
+        timeout: Duration,
+        call: EncodedCall<'a>,
+    ) -> BoxFuture<'a, Result<Encoded, ApiError>> {
+        let address = address.to_owned();
+        let send = move |channel, timeout| call.send(channel, timeout);
+        Box::pin(async move {
+            let response = self.send_once(&address, timeout, &send).await;
+            response.map(copies::accept)
+        })
+    }
+
+    /// Tries the nodes in turn. It is compiled again for each `send`, so only streaming calls use it directly.
+    pub(crate) async fn send_with_retries<T, F, Fut>(
         &self,
         deadline: Instant,
         response_timeout: Duration,
@@ -198,7 +258,6 @@ impl Core {
         send: F,
     ) -> Result<T, ClientError>
     where
-        T: Debug,
         F: Fn(NodeChannel, Duration) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
@@ -254,22 +313,8 @@ impl Core {
         }
     }
 
-    /// Sends a call to this node once.
-    pub(crate) async fn attempt<T, F, Fut>(
-        &self,
-        address: &str,
-        timeout: Duration,
-        send: &F,
-    ) -> Result<T, ApiError>
-    where
-        F: Fn(NodeChannel, Duration) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
-        let response = self.send_once(address, timeout, send).await;
-        response.map(copies::accept)
-    }
-
-    async fn send_once<T, F, Fut>(
+    /// Tries one node. It is compiled again for each `send`, so only streaming calls use it directly.
+    pub(crate) async fn send_once<T, F, Fut>(
         &self,
         address: &str,
         timeout: Duration,
@@ -293,56 +338,35 @@ impl Core {
         }
     }
 
-    /// Sends a call to one node, chosen by the number of the attempt.
-    pub(crate) async fn attempt_nth<T, F, Fut>(
-        &self,
-        nth: usize,
-        timeout: Duration,
-        send: &F,
-    ) -> Result<T, ApiError>
-    where
-        F: Fn(NodeChannel, Duration) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
-        let addresses = self.metadata.addresses();
-        let address = &addresses[nth % addresses.len()];
-        self.attempt(address, timeout, send).await
-    }
-
-    pub(crate) async fn find_cluster(&self) -> Result<(), ClientError> {
-        let started = Instant::now();
-        let deadline = self.deadline();
-        let mut backoff = Backoff::new(&self.config);
-        let mut before = None;
-        loop {
-            let version = self.metadata.version();
-            let Err(error) = self.metadata.refresh(version, deadline).await else {
-                return Ok(());
-            };
-            if error.code.concerns_the_caller() {
-                return Err(error.into());
+    pub(crate) fn find_cluster(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let started = Instant::now();
+            let deadline = self.deadline();
+            let mut backoff = Backoff::new(&self.config);
+            let mut before = None;
+            loop {
+                let version = self.metadata.version();
+                let Err(error) = self.metadata.refresh(version, deadline).await else {
+                    return Ok(());
+                };
+                if error.code.concerns_the_caller() {
+                    return Err(error.into());
+                }
+                // An attempt that was cut short says nothing about the state of the cluster.
+                let is_cut_short = Instant::now() >= deadline || is_closed_early(&error);
+                let last = match before.take() {
+                    Some(before) if is_cut_short => before,
+                    _ => error,
+                };
+                if !backoff.pause_until(deadline).await {
+                    return Err(ClientError::GaveUp {
+                        waited: started.elapsed(),
+                        definite: true,
+                        last,
+                    });
+                }
+                before = Some(last);
             }
-            // An attempt that was cut short says nothing about the state of the cluster.
-            let is_cut_short = Instant::now() >= deadline || is_closed_early(&error);
-            let last = match before.take() {
-                Some(before) if is_cut_short => before,
-                _ => error,
-            };
-            if !backoff.pause_until(deadline).await {
-                return Err(ClientError::GaveUp {
-                    waited: started.elapsed(),
-                    definite: true,
-                    last,
-                });
-            }
-            before = Some(last);
-        }
+        })
     }
-}
-
-/// Creates a request that tells the node how long the client waits for the response.
-pub(crate) fn within<T>(timeout: Duration, message: T) -> Request<T> {
-    let mut request = Request::new(message);
-    request.set_timeout(timeout);
-    request
 }

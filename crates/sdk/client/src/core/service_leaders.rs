@@ -3,13 +3,12 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use flotilla_protocol::ApiError;
+use flotilla_protocol::{ApiError, Rpc, WireMessage};
 use flotilla_types::{PartitionIndex, ServiceType};
 use parking_lot::Mutex;
-use tonic::{Response, Status};
 
-use super::Core;
-use crate::{NodeChannel, Routing};
+use super::{Call, Core};
+use crate::Routing;
 
 /// With more, all are forgotten.
 const LEADERS_MAX: usize = 65_536;
@@ -37,19 +36,18 @@ impl Core {
     }
 
     /// Sends a call to the last known leader. `None` if there is none.
-    pub(crate) async fn attempt_at_leader<T, F, Fut>(
+    pub(crate) async fn attempt_at_leader<R>(
         &self,
         destination: &Destination,
         timeout: Duration,
-        send: &F,
-    ) -> Option<Result<T, ApiError>>
+        call: Call<'_, R>,
+    ) -> Option<Result<R::Response, ApiError>>
     where
-        F: Fn(NodeChannel, Duration) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
+        R: Rpc<Response: WireMessage>,
     {
         let address = self.service_leaders.0.lock().get(destination).cloned();
         let address = address.filter(|address| !self.metadata.is_unreachable(address))?;
-        let response = self.attempt(&address, timeout, send).await;
+        let response = self.attempt(&address, timeout, call).await;
         if response
             .as_ref()
             .is_err_and(|error| error.code.is_retryable())

@@ -2,6 +2,7 @@
 
 use flotilla_protocol::ApiError;
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, TopicName};
+use futures::future::BoxFuture;
 
 use super::{IdSuffix, MessagePosition, MessageSearch, MessageTrace};
 use crate::administration::Admin;
@@ -32,44 +33,47 @@ impl<'a> AssignedId<'a> {
 
 impl Admin {
     /// `None` if the id has another form, or names no topic of the search. Fails if another message has its position now.
-    pub(super) async fn trace_assigned_id(
-        &self,
-        search: &MessageSearch,
-    ) -> Result<Option<MessageTrace>, ClientError> {
-        let Some(id) = AssignedId::parse(&search.message_id) else {
-            return Ok(None);
-        };
-        let topic = self.topic_of(&id).await?;
-        let is_searched = |topic: &TopicName| search.topic.as_ref().is_none_or(|one| one == topic);
-        let Some(topic) = topic.filter(is_searched) else {
-            return Ok(None);
-        };
-        let gone = |reason: &str| {
-            let message = format!(
-                "the message {} no longer exists: {reason}",
-                search.message_id
-            );
-            ClientError::from(ApiError::new(ErrorCode::OffsetOutOfRange, message))
-        };
-        if self.describe_topic(&topic).await?.id != id.suffix.topic {
-            return Err(gone(
-                "its topic was created again, or belongs to another cluster",
-            ));
-        }
-        let recoveries = self.topic_recoveries(&topic).await?;
-        let position = MessagePosition {
-            source: PartitionName::new(topic, id.partition),
-            offset: id.offset,
-            published_at: Some(id.suffix.timestamp),
-        };
-        if recoveries.before(id.partition, id.offset) != id.suffix.recovery {
-            return Err(gone("it was lost before a recovery of the cluster"));
-        }
-        let record = self.find_record(&position).await?;
-        if record.is_some_and(|record| record.timestamp != id.suffix.timestamp) {
-            return Err(gone("another message has its offset"));
-        }
-        self.trace(&position).await.map(Some)
+    pub(super) fn trace_assigned_id<'a>(
+        &'a self,
+        search: &'a MessageSearch,
+    ) -> BoxFuture<'a, Result<Option<MessageTrace>, ClientError>> {
+        Box::pin(async move {
+            let Some(id) = AssignedId::parse(&search.message_id) else {
+                return Ok(None);
+            };
+            let topic = self.topic_of(&id).await?;
+            let is_searched =
+                |topic: &TopicName| search.topic.as_ref().is_none_or(|one| one == topic);
+            let Some(topic) = topic.filter(is_searched) else {
+                return Ok(None);
+            };
+            let gone = |reason: &str| {
+                let message = format!(
+                    "the message {} no longer exists: {reason}",
+                    search.message_id
+                );
+                ClientError::from(ApiError::new(ErrorCode::OffsetOutOfRange, message))
+            };
+            if self.describe_topic(&topic).await?.id != id.suffix.topic {
+                return Err(gone(
+                    "its topic was created again, or belongs to another cluster",
+                ));
+            }
+            let recoveries = self.topic_recoveries(&topic).await?;
+            let position = MessagePosition {
+                source: PartitionName::new(topic, id.partition),
+                offset: id.offset,
+                published_at: Some(id.suffix.timestamp),
+            };
+            if recoveries.before(id.partition, id.offset) != id.suffix.recovery {
+                return Err(gone("it was lost before a recovery of the cluster"));
+            }
+            let record = self.find_record(&position).await?;
+            if record.is_some_and(|record| record.timestamp != id.suffix.timestamp) {
+                return Err(gone("another message has its offset"));
+            }
+            self.trace(&position).await.map(Some)
+        })
     }
 
     async fn topic_of(&self, id: &AssignedId<'_>) -> Result<Option<TopicName>, ClientError> {

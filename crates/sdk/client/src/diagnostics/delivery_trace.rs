@@ -12,8 +12,8 @@ use flotilla_types::{TopicName, WorkName};
 use tokio::time::Instant;
 
 use super::{MessagePosition, MessageTrace};
-use crate::administration::{Admin, subscriptions_client};
-use crate::core::{Repeat, within};
+use crate::administration::Admin;
+use crate::core::Repeat;
 use crate::{ClientError, NodeId, Offset, PartitionIndex, PartitionName, Timestamp, deadline};
 
 /// Time for another node to take over the subscription and to reply.
@@ -154,12 +154,10 @@ impl Admin {
             offset: message.offset.get(),
             published_at_ms: message.published_at.map(Timestamp::as_millis),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { subscriptions_client(channel).trace_delivery(request).await }
-        };
         let deadline = deadline::after(Instant::now(), REPLY_TIMEOUT);
-        let response = self.core().call_until(deadline, Repeat::IfDefinite, send);
+        let response = self
+            .core()
+            .call_until(deadline, Repeat::IfDefinite, request);
         response.await
     }
 }
@@ -184,8 +182,7 @@ impl DeliveryTrace {
     }
 
     /// Like [`Self::to_answer`], with the error of the filter.
-    #[doc(hidden)]
-    pub fn to_reply(&self, filter_error: Option<String>) -> Bytes {
+    pub(crate) fn to_reply(&self, filter_error: Option<String>) -> Bytes {
         let (state, next) = match self.state {
             DeliveryState::NotSubscribed => (State::NotSubscribed, None),
             DeliveryState::Waiting => (State::Waiting, None),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flotilla_protocol::internal::v1::{HistoryMetric, HistoryPoint};
 use flotilla_protocol::{HISTORY_PERIOD, OffsetSpec, history_topic};
 use flotilla_types::{ErrorCode, PartitionIndex, Timestamp};
+use futures::future::BoxFuture;
 
 use super::history_filter::HistoryFilter;
 use crate::administration::Admin;
@@ -70,54 +71,50 @@ impl Admin {
         self.read_history(query, None).await
     }
 
-    /// Only the series of what the caller of `viewer` may describe. Only for interfaces of a node.
-    #[doc(hidden)]
-    pub async fn history_for(
-        &self,
-        query: &HistoryQuery,
-        viewer: &Self,
-    ) -> Result<History, ClientError> {
-        self.read_history(query, HistoryFilter::of(viewer).await?)
-            .await
-    }
-
-    async fn read_history(
-        &self,
-        query: &HistoryQuery,
-        mut filter: Option<HistoryFilter<'_>>,
-    ) -> Result<History, ClientError> {
-        if query.period > HISTORY_PERIOD {
-            return Err(ClientError::invalid(
-                "the history is kept for 24 hours: use a shorter period",
-            ));
-        }
-        let now = query.now.unwrap_or_else(self.core().config.clock);
-        let since = now.minus_millis(query.period.as_millis() as u64);
-        let mut options = FetchOptions::new(
-            history_topic(),
-            PartitionIndex::new(0),
-            OffsetSpec::Timestamp(since),
-        );
-        let mut collected = Collected::default();
-        loop {
-            let fetched = match fetch(self.core(), options.clone()).await {
-                Err(error) if error.code() == ErrorCode::UnknownTopic => break,
-                fetched => fetched?,
+    /// With a `viewer`, only the series that its caller may describe are returned.
+    pub(crate) fn read_history<'a>(
+        &'a self,
+        query: &'a HistoryQuery,
+        viewer: Option<&'a Self>,
+    ) -> BoxFuture<'a, Result<History, ClientError>> {
+        Box::pin(async move {
+            let mut filter = match viewer {
+                Some(viewer) => HistoryFilter::of(viewer).await?,
+                None => None,
             };
-            for record in &fetched.records {
-                let point = record.value.as_deref().and_then(HistoryPoint::from_bytes);
-                let mut point = point.unwrap_or_default();
-                if let Some(filter) = &mut filter {
-                    filter.apply(&mut point, query.metric.as_deref()).await?;
+            if query.period > HISTORY_PERIOD {
+                return Err(ClientError::invalid(
+                    "the history is kept for 24 hours: use a shorter period",
+                ));
+            }
+            let now = query.now.unwrap_or_else(self.core().config.clock);
+            let since = now.minus_millis(query.period.as_millis() as u64);
+            let mut options = FetchOptions::new(
+                history_topic(),
+                PartitionIndex::new(0),
+                OffsetSpec::Timestamp(since),
+            );
+            let mut collected = Collected::default();
+            loop {
+                let fetched = match fetch(self.core(), options.clone()).await {
+                    Err(error) if error.code() == ErrorCode::UnknownTopic => break,
+                    fetched => fetched?,
+                };
+                for record in &fetched.records {
+                    let point = record.value.as_deref().and_then(HistoryPoint::from_bytes);
+                    let mut point = point.unwrap_or_default();
+                    if let Some(filter) = &mut filter {
+                        filter.apply(&mut point, query.metric.as_deref()).await?;
+                    }
+                    collected.add(record.timestamp, point, query);
                 }
-                collected.add(record.timestamp, point, query);
+                if fetched.records.is_empty() || fetched.next >= fetched.high_watermark {
+                    break;
+                }
+                options.start = OffsetSpec::Offset(fetched.next);
             }
-            if fetched.records.is_empty() || fetched.next >= fetched.high_watermark {
-                break;
-            }
-            options.start = OffsetSpec::Offset(fetched.next);
-        }
-        Ok(collected.into_history())
+            Ok(collected.into_history())
+        })
     }
 
     /// Appends one step. Only for a node.

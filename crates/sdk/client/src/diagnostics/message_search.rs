@@ -6,6 +6,7 @@ use std::time::Duration;
 use flotilla_protocol::{MESSAGE_ID_HEADER, OffsetSpec};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream;
 use percent_encoding::percent_decode;
 use tokio::time::{Instant, timeout_at};
@@ -128,37 +129,39 @@ impl Admin {
     }
 
     /// The partitions that the id determines come first. Only records without a key are certain to be there.
-    async fn partitions_to_search(
-        &self,
-        search: &MessageSearch,
-    ) -> Result<Vec<PartitionName>, ClientError> {
-        let topics = match &search.topic {
-            Some(topic) => {
-                let described = self.describe_topic(topic).await?;
-                vec![(topic.clone(), described.partitions.len())]
-            }
-            None => {
-                let listed = self.list_topics().await?.into_iter();
-                let sizes = listed.map(|topic| (topic.name, topic.partitions as usize));
-                sizes.chain(self.service_topics().await).collect()
-            }
-        };
-        let (mut likely, mut others) = (Vec::new(), Vec::new());
-        for (topic, partitions) in topics {
-            let record = ProducerRecord::new(topic.clone(), "");
-            let publication = Publication::new(record).message_id(&search.message_id);
-            let routed = choose_partition(self.core(), &publication).await.ok();
-            for index in (0..partitions as u32).map(PartitionIndex::new) {
-                let source = PartitionName::new(topic.clone(), index);
-                if routed == Some(index) {
-                    likely.push(source);
-                } else {
-                    others.push(source);
+    fn partitions_to_search<'a>(
+        &'a self,
+        search: &'a MessageSearch,
+    ) -> BoxFuture<'a, Result<Vec<PartitionName>, ClientError>> {
+        Box::pin(async move {
+            let topics = match &search.topic {
+                Some(topic) => {
+                    let described = self.describe_topic(topic).await?;
+                    vec![(topic.clone(), described.partitions.len())]
+                }
+                None => {
+                    let listed = self.list_topics().await?.into_iter();
+                    let sizes = listed.map(|topic| (topic.name, topic.partitions as usize));
+                    sizes.chain(self.service_topics().await).collect()
+                }
+            };
+            let (mut likely, mut others) = (Vec::new(), Vec::new());
+            for (topic, partitions) in topics {
+                let record = ProducerRecord::new(topic.clone(), "");
+                let publication = Publication::new(record).message_id(&search.message_id);
+                let routed = choose_partition(self.core(), &publication).await.ok();
+                for index in (0..partitions as u32).map(PartitionIndex::new) {
+                    let source = PartitionName::new(topic.clone(), index);
+                    if routed == Some(index) {
+                        likely.push(source);
+                    } else {
+                        others.push(source);
+                    }
                 }
             }
-        }
-        likely.append(&mut others);
-        Ok(likely)
+            likely.append(&mut others);
+            Ok(likely)
+        })
     }
 }
 
@@ -175,16 +178,18 @@ fn ages(age_max: Duration) -> Vec<u64> {
     ages
 }
 
-async fn scan_until(
-    core: &Core,
-    scan: &Scan,
-    message_id: &str,
+fn scan_until<'a>(
+    core: &'a Core,
+    scan: &'a Scan,
+    message_id: &'a str,
     deadline: Instant,
-) -> Result<Scanned, ClientError> {
-    let scanned = timeout_at(deadline, self::scan(core, scan, message_id)).await;
-    scanned.unwrap_or_else(|_| {
-        let message = "the time limit of the search was reached";
-        Err(flotilla_protocol::ApiError::new(ErrorCode::Timeout, message).into())
+) -> BoxFuture<'a, Result<Scanned, ClientError>> {
+    Box::pin(async move {
+        let scanned = timeout_at(deadline, self::scan(core, scan, message_id)).await;
+        scanned.unwrap_or_else(|_| {
+            let message = "the time limit of the search was reached";
+            Err(flotilla_protocol::ApiError::new(ErrorCode::Timeout, message).into())
+        })
     })
 }
 

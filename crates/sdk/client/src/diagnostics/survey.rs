@@ -10,6 +10,7 @@ use flotilla_protocol::services::{
 use flotilla_protocol::{dead_letter_topic, schedule_dead_letter_topic};
 use flotilla_types::internal_names::HIDDEN_TOPIC;
 use flotilla_types::{ErrorCode, GroupId, Offset, RaftGroupId, Timestamp, TopicName, WorkName};
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{sleep, timeout};
 
@@ -137,60 +138,77 @@ impl Admin {
 impl Surveyor {
     /// Ages are relative to `now`. The caller gets the figures of what it may describe.
     pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
-        let (admin, all) = (&self.admin, ServiceQuery::default());
-        let registry = ServiceRegistry::new(Arc::clone(admin.core()));
-        let (placement, groups, subscriptions, mut connectors, services, conditions, recoveries) = tokio::join!(
-            self.of_cluster("replicas", admin.list_placement_risks()),
-            in_time("consumer groups", groups(admin)),
-            in_time("subscriptions", admin.find_subscriptions(Vec::new())),
-            in_time("connectors", admin.find_connectors(Vec::new(), true)),
-            in_time("services", registry.list(&all)),
-            self.of_cluster("conditions", admin.list_node_conditions()),
-            self.of_cluster("recoveries", admin.list_recoveries()),
-        );
-        // After the groups, so that no committed offset is above its high watermark.
-        let cluster = admin.describe_in(self.scope).await?;
-        let replication = admin.replication_in(self.scope, &cluster).await?;
-        let topics: BTreeMap<_, _> = (cluster
-            .partitions
-            .chunk_by(|one, next| one.topic == next.topic))
-        .map(|partitions| (&partitions[0].topic, partitions))
-        .filter(|(topic, _)| topic.as_str() != HIDDEN_TOPIC)
-        .collect();
-        let readers = readers(groups.as_deref().unwrap_or_default(), &topics);
-        let starts: Vec<_> = topics
-            .iter()
-            .map(|(topic, partitions)| (*topic, starts(partitions)))
+        self.survey_boxed(now).await
+    }
+
+    fn survey_boxed(
+        &mut self,
+        now: Timestamp,
+    ) -> BoxFuture<'_, Result<ClusterSurvey, ClientError>> {
+        Box::pin(async move {
+            let (admin, all) = (&self.admin, ServiceQuery::default());
+            let registry = ServiceRegistry::new(Arc::clone(admin.core()));
+            let (
+                placement,
+                groups,
+                subscriptions,
+                mut connectors,
+                services,
+                conditions,
+                recoveries,
+            ) = tokio::join!(
+                self.of_cluster("replicas", admin.list_placement_risks()),
+                in_time("consumer groups", groups(admin)),
+                in_time("subscriptions", admin.find_subscriptions(Vec::new())),
+                in_time("connectors", admin.find_connectors(Vec::new(), true)),
+                in_time("services", registry.list(&all)),
+                self.of_cluster("conditions", admin.list_node_conditions()),
+                self.of_cluster("recoveries", admin.list_recoveries()),
+            );
+            // After the groups, so that no committed offset is above its high watermark.
+            let cluster = admin.describe_in(self.scope).await?;
+            let replication = admin.replication_in(self.scope, &cluster).await?;
+            let topics: BTreeMap<_, _> = (cluster
+                .partitions
+                .chunk_by(|one, next| one.topic == next.topic))
+            .map(|partitions| (&partitions[0].topic, partitions))
+            .filter(|(topic, _)| topic.as_str() != HIDDEN_TOPIC)
             .collect();
-        let wanted = readers
-            .iter()
-            .map(|reader| &reader.positions)
-            .chain(starts.iter().map(|(_, starts)| starts));
-        self.read_first_records(wanted.flatten().copied().collect())
-            .await;
-        let lags = readers.iter().map(|reader| self.lag(reader, now));
-        let lags = groups
-            .as_ref()
-            .map(|_| lags.collect())
-            .map_err(Clone::clone);
-        let topics = starts.iter();
-        let topics = topics.map(|(topic, starts)| ((*topic).clone(), self.topic(starts, now)));
-        Ok(ClusterSurvey {
-            connector_details: details(&connectors),
-            deleted_connectors: take_deleted(&mut connectors),
-            taken_at: now,
-            topics: topics.collect(),
-            placement,
-            cluster,
-            replication,
-            lags,
-            subscription_owners: owners(&subscriptions, |one| &one.name),
-            connector_owners: owners(&connectors, |one| &one.name),
-            subscriptions: subscriptions.map(without_owners),
-            connectors: connectors.map(without_owners),
-            services,
-            conditions,
-            recoveries,
+            let readers = readers(groups.as_deref().unwrap_or_default(), &topics);
+            let starts: Vec<_> = topics
+                .iter()
+                .map(|(topic, partitions)| (*topic, starts(partitions)))
+                .collect();
+            let wanted = readers
+                .iter()
+                .map(|reader| &reader.positions)
+                .chain(starts.iter().map(|(_, starts)| starts));
+            self.read_first_records(wanted.flatten().copied().collect())
+                .await;
+            let lags = readers.iter().map(|reader| self.lag(reader, now));
+            let lags = groups
+                .as_ref()
+                .map(|_| lags.collect())
+                .map_err(Clone::clone);
+            let topics = starts.iter();
+            let topics = topics.map(|(topic, starts)| ((*topic).clone(), self.topic(starts, now)));
+            Ok(ClusterSurvey {
+                connector_details: details(&connectors),
+                deleted_connectors: take_deleted(&mut connectors),
+                taken_at: now,
+                topics: topics.collect(),
+                placement,
+                cluster,
+                replication,
+                lags,
+                subscription_owners: owners(&subscriptions, |one| &one.name),
+                connector_owners: owners(&connectors, |one| &one.name),
+                subscriptions: subscriptions.map(without_owners),
+                connectors: connectors.map(without_owners),
+                services,
+                conditions,
+                recoveries,
+            })
         })
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_protocol::{MESSAGE_ID_HEADER, OffsetSpec, SCHEDULED_ID_HEADER, scheduled_topic};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, Timestamp, TopicName, WorkName};
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 
 use super::message_search::origins;
@@ -129,7 +130,7 @@ impl Admin {
         search: &MessageSearch,
         progress: impl FnMut(&Searched),
     ) -> Result<FoundTraces, ClientError> {
-        let assigned = Box::pin(self.trace_assigned_id(search)).await;
+        let assigned = self.trace_assigned_id(search).await;
         if let Ok(Some(message)) = assigned {
             let searched = Searched {
                 since: (self.core().config.clock)(),
@@ -156,73 +157,77 @@ impl Admin {
     }
 
     /// `None` if the record was deleted.
-    pub(super) async fn find_record(
-        &self,
-        position: &MessagePosition,
-    ) -> Result<Option<ConsumerRecord>, ClientError> {
-        let PartitionName { topic, partition } = position.source.clone();
-        let options = FetchOptions {
-            records_max: 1,
-            ..FetchOptions::new(topic, partition, OffsetSpec::Offset(position.offset))
-        };
-        let fetched = match fetch(self.core(), options.clone()).await {
-            Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
-                let start = OffsetSpec::Earliest;
-                let oldest = fetch(self.core(), FetchOptions { start, ..options }).await?;
-                if position.offset >= oldest.log_start {
-                    return Err(error);
+    pub(super) fn find_record<'a>(
+        &'a self,
+        position: &'a MessagePosition,
+    ) -> BoxFuture<'a, Result<Option<ConsumerRecord>, ClientError>> {
+        Box::pin(async move {
+            let PartitionName { topic, partition } = position.source.clone();
+            let options = FetchOptions {
+                records_max: 1,
+                ..FetchOptions::new(topic, partition, OffsetSpec::Offset(position.offset))
+            };
+            let fetched = match fetch(self.core(), options.clone()).await {
+                Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
+                    let start = OffsetSpec::Earliest;
+                    let oldest = fetch(self.core(), FetchOptions { start, ..options }).await?;
+                    if position.offset >= oldest.log_start {
+                        return Err(error);
+                    }
+                    return Ok(None);
                 }
-                return Ok(None);
+                fetched => fetched?,
+            };
+            if position.offset >= fetched.high_watermark {
+                let message = format!(
+                    "there is no message {}/{} yet: the next one gets the offset {}",
+                    position.source, position.offset, fetched.high_watermark
+                );
+                return Err(
+                    flotilla_protocol::ApiError::new(ErrorCode::OffsetOutOfRange, message).into(),
+                );
             }
-            fetched => fetched?,
-        };
-        if position.offset >= fetched.high_watermark {
-            let message = format!(
-                "there is no message {}/{} yet: the next one gets the offset {}",
-                position.source, position.offset, fetched.high_watermark
-            );
-            return Err(
-                flotilla_protocol::ApiError::new(ErrorCode::OffsetOutOfRange, message).into(),
-            );
-        }
-        let mut records = fetched.records.into_iter();
-        Ok(records.find(|record| record.offset == position.offset))
+            let mut records = fetched.records.into_iter();
+            Ok(records.find(|record| record.offset == position.offset))
+        })
     }
 
-    async fn assemble(
+    fn assemble(
         &self,
         position: MessagePosition,
         record: Option<ConsumerRecord>,
-    ) -> Result<MessageTrace, ClientError> {
-        let listed = self.list_subscriptions().await?.into_iter();
-        let to_topic = listed.filter(|one| one.topic == position.source.topic);
-        let names: Vec<_> = to_topic.map(|one| one.name).collect();
-        let message = &position;
-        let asking = names.into_iter().map(|subscription| async move {
-            let trace = self.trace_delivery(&subscription, message).await;
-            SubscriptionTrace {
-                subscription,
-                trace,
-            }
-        });
-        let subscriptions = stream::iter(asking)
-            .buffered(CONCURRENT_MAX)
-            .collect()
-            .await;
-        let service = self.trace_service(&position, record.as_ref()).await;
-        let (stored, capture) = match &record {
-            Some(record) => (
-                Some(self.describe_message(record).await),
-                self.trace_capture(record).await,
-            ),
-            None => (None, None),
-        };
-        Ok(MessageTrace {
-            position,
-            stored,
-            subscriptions,
-            capture,
-            service,
+    ) -> BoxFuture<'_, Result<MessageTrace, ClientError>> {
+        Box::pin(async move {
+            let listed = self.list_subscriptions().await?.into_iter();
+            let to_topic = listed.filter(|one| one.topic == position.source.topic);
+            let names: Vec<_> = to_topic.map(|one| one.name).collect();
+            let message = &position;
+            let asking = names.into_iter().map(|subscription| async move {
+                let trace = self.trace_delivery(&subscription, message).await;
+                SubscriptionTrace {
+                    subscription,
+                    trace,
+                }
+            });
+            let subscriptions = stream::iter(asking)
+                .buffered(CONCURRENT_MAX)
+                .collect()
+                .await;
+            let service = self.trace_service(&position, record.as_ref()).await;
+            let (stored, capture) = match &record {
+                Some(record) => (
+                    Some(self.describe_message(record).await),
+                    self.trace_capture(record).await,
+                ),
+                None => (None, None),
+            };
+            Ok(MessageTrace {
+                position,
+                stored,
+                subscriptions,
+                capture,
+                service,
+            })
         })
     }
 

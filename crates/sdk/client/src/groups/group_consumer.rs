@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_types::{ErrorCode, Offset, TopicName};
+use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
@@ -125,53 +126,62 @@ impl GroupConsumer {
     /// temporary. Errors are permanent if the group refuses the member, for example because of an invalid
     /// pattern.
     pub async fn poll(&mut self, records_max: usize) -> Result<Vec<ConsumerRecord>, ClientError> {
-        let poll_monitor = Arc::clone(&self.poll_monitor);
-        let _polling = poll_monitor.poll();
-        // There will be no records until the assignment changes.
-        let mut has_ended = false;
-        loop {
-            self.follow_session()?;
-            if !self.is_settled {
-                self.give_up_revoked().await?;
-                self.begin_new().await?;
-                self.is_settled = true;
-            }
-            if self.commit_at.is_some_and(|at| at <= Instant::now()) {
-                self.commit_automatically().await?;
-            }
-            if records_max == 0 {
-                return Ok(Vec::new());
-            }
-            if (self.try_again_at)
-                .take_if(|at| *at <= Instant::now())
-                .is_some()
-            {
-                self.consumer.try_failed_again();
-                has_ended = false;
-            }
-            tokio::select! {
-                biased;
-                changed = self.view.changed() => {
-                    changed.map_err(|_| closed())?;
-                    // Makes the next check see the change.
-                    self.view.mark_changed();
+        self.poll_boxed(records_max).await
+    }
+
+    fn poll_boxed(
+        &mut self,
+        records_max: usize,
+    ) -> BoxFuture<'_, Result<Vec<ConsumerRecord>, ClientError>> {
+        Box::pin(async move {
+            let poll_monitor = Arc::clone(&self.poll_monitor);
+            let _polling = poll_monitor.poll();
+            // There will be no records until the assignment changes.
+            let mut has_ended = false;
+            loop {
+                self.follow_session()?;
+                if !self.is_settled {
+                    self.give_up_revoked().await?;
+                    self.begin_new().await?;
+                    self.is_settled = true;
+                }
+                if self.commit_at.is_some_and(|at| at <= Instant::now()) {
+                    self.commit_automatically().await?;
+                }
+                if records_max == 0 {
+                    return Ok(Vec::new());
+                }
+                if (self.try_again_at)
+                    .take_if(|at| *at <= Instant::now())
+                    .is_some()
+                {
+                    self.consumer.try_failed_again();
                     has_ended = false;
                 }
-                records = self.consumer.poll(records_max), if !has_ended => {
-                    match records {
-                        Ok(records) if records.is_empty() => has_ended = true,
-                        Ok(records) => return Ok(records),
-                        Err(error) if self.skips_deleted(&error) => {}
-                        Err(error) => {
-                            self.note_failure();
-                            return Err(error);
+                tokio::select! {
+                    biased;
+                    changed = self.view.changed() => {
+                        changed.map_err(|_| closed())?;
+                        // Makes the next check see the change.
+                        self.view.mark_changed();
+                        has_ended = false;
+                    }
+                    records = self.consumer.poll(records_max), if !has_ended => {
+                        match records {
+                            Ok(records) if records.is_empty() => has_ended = true,
+                            Ok(records) => return Ok(records),
+                            Err(error) if self.skips_deleted(&error) => {}
+                            Err(error) => {
+                                self.note_failure();
+                                return Err(error);
+                            }
                         }
                     }
+                    () = passed(self.commit_at) => {}
+                    () = passed(self.try_again_at) => {}
                 }
-                () = passed(self.commit_at) => {}
-                () = passed(self.try_again_at) => {}
             }
-        }
+        })
     }
 
     /// If the committed offset of a partition was deleted, continues at the log start offset.
@@ -381,34 +391,40 @@ impl GroupConsumer {
         self.send_commits(self.holdings.uncommitted()).await
     }
 
-    async fn send_commits(&mut self, commits: Vec<OffsetCommit>) -> Result<(), ClientError> {
-        let Some(member) = self.holdings.member().filter(|_| !commits.is_empty()) else {
-            return Ok(());
-        };
-        let group = &self.config.group;
-        let write = |commit| write_commit(commit, &self.missed);
-        let request = commits.iter().map(write).collect();
-        let deadline = self.deadline();
-        let outcomes = offsets::commit(&self.core, group, Some(member), request, deadline).await?;
-        let mut failure: Option<ClientError> = None;
-        for (commit, outcome) in commits.iter().zip(outcomes) {
-            match outcome {
-                Ok(()) => {
-                    self.holdings.note_committed(commit);
-                    self.missed.note_counted(&commit.partition.name);
+    fn send_commits(
+        &mut self,
+        commits: Vec<OffsetCommit>,
+    ) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let Some(member) = self.holdings.member().filter(|_| !commits.is_empty()) else {
+                return Ok(());
+            };
+            let group = &self.config.group;
+            let write = |commit| write_commit(commit, &self.missed);
+            let request = commits.iter().map(write).collect();
+            let deadline = self.deadline();
+            let outcomes =
+                offsets::commit(&self.core, group, Some(member), request, deadline).await?;
+            let mut failure: Option<ClientError> = None;
+            for (commit, outcome) in commits.iter().zip(outcomes) {
+                match outcome {
+                    Ok(()) => {
+                        self.holdings.note_committed(commit);
+                        self.missed.note_counted(&commit.partition.name);
+                    }
+                    // Lost partitions are handled by the session. Other errors are returned.
+                    Err(error)
+                        if failure
+                            .as_ref()
+                            .is_none_or(|failure| is_loss(failure.code())) =>
+                    {
+                        failure = Some(error);
+                    }
+                    Err(_) => {}
                 }
-                // Lost partitions are handled by the session. Other errors are returned.
-                Err(error)
-                    if failure
-                        .as_ref()
-                        .is_none_or(|failure| is_loss(failure.code())) =>
-                {
-                    failure = Some(error);
-                }
-                Err(_) => {}
             }
-        }
-        failure.map_or(Ok(()), Err)
+            failure.map_or(Ok(()), Err)
+        })
     }
 
     async fn ask_committed(

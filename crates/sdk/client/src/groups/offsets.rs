@@ -1,17 +1,16 @@
 //! Committing offsets and reading committed offsets.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, OFFSET_COMMITS_PER_REQUEST_MAX};
-use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
+use flotilla_protocol::limits::OFFSET_COMMITS_PER_REQUEST_MAX;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{GroupId, MemberId, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 
+use crate::ClientError;
 use crate::PartitionName;
-use crate::core::{Core, Repeat, within};
-use crate::{ClientError, NodeChannel};
+use crate::core::{Core, Repeat};
 
 /// The committed offset of a group for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,60 +29,52 @@ pub struct CommittedOffset {
 /// The outcome for each partition of an offset commit, in the order of the request.
 pub(crate) type CommitOutcomes = Vec<Result<(), ClientError>>;
 
-pub(crate) fn groups_client(channel: NodeChannel) -> ConsumerGroupsClient<NodeChannel> {
-    ConsumerGroupsClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-}
-
 /// Commits offsets, as a member or not. The call is idempotent, so it is retried until `deadline` after errors
 /// that are retryable.
-pub(crate) async fn commit(
-    core: &Core,
-    group: &GroupId,
-    member: Option<&MemberId>,
+pub(crate) fn commit<'a>(
+    core: &'a Core,
+    group: &'a GroupId,
+    member: Option<&'a MemberId>,
     commits: Vec<v1::OffsetCommit>,
     deadline: Instant,
-) -> Result<CommitOutcomes, ClientError> {
-    let mut outcomes = Vec::with_capacity(commits.len());
-    for part in commits.chunks(OFFSET_COMMITS_PER_REQUEST_MAX) {
-        let request = v1::CommitOffsetsRequest {
-            group_id: group.to_string(),
-            member_id: member.map_or_else(String::new, MemberId::to_string),
-            offsets: part.to_vec(),
-        };
-        let send = |channel, timeout: Duration| {
-            let request = within(timeout, request.clone());
-            async move { groups_client(channel).commit_offsets(request).await }
-        };
-        let response = core.call_until(deadline, Repeat::Always, send).await?;
-        if response.outcomes.len() != part.len() {
-            return Err(ClientError::missing("an outcome of each offset"));
+) -> BoxFuture<'a, Result<CommitOutcomes, ClientError>> {
+    Box::pin(async move {
+        let mut outcomes = Vec::with_capacity(commits.len());
+        for part in commits.chunks(OFFSET_COMMITS_PER_REQUEST_MAX) {
+            let request = v1::CommitOffsetsRequest {
+                group_id: group.to_string(),
+                member_id: member.map_or_else(String::new, MemberId::to_string),
+                offsets: part.to_vec(),
+            };
+            let response = core.call_until(deadline, Repeat::Always, request).await?;
+            if response.outcomes.len() != part.len() {
+                return Err(ClientError::missing("an outcome of each offset"));
+            }
+            outcomes.extend(response.outcomes.into_iter().map(read_outcome));
         }
-        outcomes.extend(response.outcomes.into_iter().map(read_outcome));
-    }
-    Ok(outcomes)
+        Ok(outcomes)
+    })
 }
 
 /// Returns the committed offsets of the group in the given topics, or in all topics if none is given, sorted by
 /// topic and partition.
-pub(crate) async fn committed(
-    core: &Core,
-    group: &GroupId,
-    topics: &[TopicName],
+pub(crate) fn committed<'a>(
+    core: &'a Core,
+    group: &'a GroupId,
+    topics: &'a [TopicName],
     deadline: Instant,
-) -> Result<BTreeMap<PartitionName, CommittedOffset>, ClientError> {
-    let request = v1::GetCommittedOffsetsRequest {
-        group_id: group.to_string(),
-        topics: topics.iter().map(TopicName::to_string).collect(),
-    };
-    let send = |channel, timeout: Duration| {
-        let request = within(timeout, request.clone());
-        async move { groups_client(channel).get_committed_offsets(request).await }
-    };
-    let response = core.call_until(deadline, Repeat::Always, send).await?;
-    let offsets = response.offsets.into_iter().map(CommittedOffset::read);
-    offsets
-        .map(|offset| offset.map(|offset| (offset.name.clone(), offset)))
-        .collect()
+) -> BoxFuture<'a, Result<BTreeMap<PartitionName, CommittedOffset>, ClientError>> {
+    Box::pin(async move {
+        let request = v1::GetCommittedOffsetsRequest {
+            group_id: group.to_string(),
+            topics: topics.iter().map(TopicName::to_string).collect(),
+        };
+        let response = core.call_until(deadline, Repeat::Always, request).await?;
+        let offsets = response.offsets.into_iter().map(CommittedOffset::read);
+        offsets
+            .map(|offset| offset.map(|offset| (offset.name.clone(), offset)))
+            .collect()
+    })
 }
 
 impl CommittedOffset {

@@ -25,12 +25,11 @@ use tracing::{debug, info, warn};
 use super::assignment::{Assignment, HeldPartition};
 use super::config::GroupConfig;
 use super::holdings::Membership;
-use super::offsets::groups_client;
 use super::poll_monitor::PollMonitor;
 use crate::ClientError;
 use crate::awake::AwakeClock;
 use crate::backoff::Backoff;
-use crate::core::{Core, Repeat, within};
+use crate::core::{Core, Repeat};
 use crate::identity::new_identity;
 
 /// Timeout of a heartbeat in addition to its wait time.
@@ -219,11 +218,7 @@ impl Session {
             start: Some(self.config.start.into()),
         };
         let timeout = self.core.config.attempt_timeout;
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { groups_client(channel).join_group(request).await }
-        };
-        let response = self.core.attempt_nth(self.failures, timeout, &send).await;
+        let response = self.core.attempt_nth(self.failures, timeout, request).await;
         let response = response.inspect_err(|_| self.failures += 1)?;
         let session_timeout = Duration::from_millis(response.session_timeout_ms.into());
         Ok(Heartbeats {
@@ -250,11 +245,7 @@ impl Session {
             // Leaves time for a third attempt before the session times out, after two nodes that do not
             // respond.
             let timeout = wait + HEARTBEAT_GRACE.min(heartbeats.session_timeout / 8);
-            let send = |channel, timeout| {
-                let request = within(timeout, request.clone());
-                async move { groups_client(channel).heartbeat(request).await }
-            };
-            let sent = self.core.attempt_nth(self.failures, timeout, &send);
+            let sent = self.core.attempt_nth(self.failures, timeout, request);
             let event = tokio::select! {
                 biased;
                 command = self.commands.recv() => Event::Command(command),
@@ -379,14 +370,14 @@ impl Session {
             group_id: self.config.group.to_string(),
             member_id: heartbeats.member.to_string(),
         };
-        let send = |channel, timeout: Duration| {
-            let request = within(timeout, request.clone());
-            async move { groups_client(channel).leave_group(request).await }
-        };
         // After this time the membership has ended anyway.
         let timeout = heartbeats.session_timeout.min(self.core.config.deadline);
         let deadline = Instant::now() + timeout;
-        match self.core.call_until(deadline, Repeat::Always, send).await {
+        match self
+            .core
+            .call_until(deadline, Repeat::Always, request)
+            .await
+        {
             Err(error) if !is_expulsion(error.code()) => Err(error),
             Ok(_) | Err(_) => Ok(()),
         }

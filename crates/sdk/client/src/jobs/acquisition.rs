@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, FencingToken, MemberId};
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::{Claim, JobConfig, jobs_client};
+use super::{Claim, JobConfig};
 use crate::ClientError;
 use crate::backoff::Backoff;
-use crate::core::{Core, within};
+use crate::core::Core;
 use crate::identity::new_identity;
 
 /// A newly acquired ownership.
@@ -22,44 +23,46 @@ pub(super) struct Acquired {
 
 /// `None` if another process owns the job at the deadline. All attempts use the same owner id, so that a lost
 /// response does not prevent this process from acquiring the job.
-pub(super) async fn acquire(
-    core: &Core,
-    config: &JobConfig,
+pub(super) fn acquire<'a>(
+    core: &'a Core,
+    config: &'a JobConfig,
     deadline: Instant,
-) -> Result<Option<Acquired>, ClientError> {
-    let started = Instant::now();
-    let owner = new_identity();
-    let mut backoff = Backoff::new(&core.config);
-    let (mut failures, mut definite) = (0, true);
-    loop {
-        let left = deadline.saturating_duration_since(Instant::now());
-        let last = match ask(core, config, &owner, failures, left).await {
-            Ok(acquired) if acquired.is_fresh() => return Ok(Some(acquired)),
-            // The owner gets a response immediately.
-            Ok(_) => continue,
-            Err(error) if !error.code.is_retryable() => return Err(error.into()),
-            Err(error) => error,
-        };
-        let is_held = last.code == ErrorCode::JobHeld;
-        if is_held {
-            backoff.reset();
-        } else {
-            failures += 1;
-            definite &= last.code.is_definite();
+) -> BoxFuture<'a, Result<Option<Acquired>, ClientError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        let owner = new_identity();
+        let mut backoff = Backoff::new(&core.config);
+        let (mut failures, mut definite) = (0, true);
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let last = match ask(core, config, &owner, failures, left).await {
+                Ok(acquired) if acquired.is_fresh() => return Ok(Some(acquired)),
+                // The owner gets a response immediately.
+                Ok(_) => continue,
+                Err(error) if !error.code.is_retryable() => return Err(error.into()),
+                Err(error) => error,
+            };
+            let is_held = last.code == ErrorCode::JobHeld;
+            if is_held {
+                backoff.reset();
+            } else {
+                failures += 1;
+                definite &= last.code.is_definite();
+            }
+            if backoff.pause_until(deadline).await {
+                continue;
+            }
+            return if is_held {
+                Ok(None)
+            } else {
+                Err(ClientError::GaveUp {
+                    waited: started.elapsed(),
+                    definite,
+                    last,
+                })
+            };
         }
-        if backoff.pause_until(deadline).await {
-            continue;
-        }
-        return if is_held {
-            Ok(None)
-        } else {
-            Err(ClientError::GaveUp {
-                waited: started.elapsed(),
-                definite,
-                last,
-            })
-        };
-    }
+    })
 }
 
 /// Sends a request to one node, and to another one after each failure. The wait time is limited, so that the
@@ -81,12 +84,8 @@ async fn ask(
         session_timeout_ms: config.session_timeout.as_millis() as u32,
         max_wait_ms: wait.as_millis() as u32,
     };
-    let send = |channel, timeout| {
-        let request = within(timeout, request.clone());
-        async move { jobs_client(channel).acquire_job(request).await }
-    };
     let timeout = wait + share.min(core.config.attempt_timeout);
-    let response = core.attempt_nth(failures, timeout, &send).await?;
+    let response = core.attempt_nth(failures, timeout, request).await?;
     let token = FencingToken::new(response.token);
     if !token.is_possible() {
         return Err(ClientError::missing("a token").into_api_error());

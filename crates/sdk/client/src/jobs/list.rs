@@ -6,9 +6,8 @@ use bytes::Bytes;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{FencingToken, JobName, MemberId, Timestamp};
 
-use super::jobs_client;
 use crate::ClientError;
-use crate::core::{Core, Repeat, within};
+use crate::core::{Core, Repeat};
 
 /// An entry in the list of jobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,11 +33,8 @@ pub struct JobOwner {
 }
 
 pub(super) async fn list(core: &Core) -> Result<Vec<JobDescription>, ClientError> {
-    let send = |channel, timeout| {
-        let request = within(timeout, v1::ListJobsRequest {});
-        async move { jobs_client(channel).list_jobs(request).await }
-    };
-    let response = core.call(Repeat::Always, send).await?;
+    let request = v1::ListJobsRequest {};
+    let response = core.call(Repeat::Always, request).await?;
     response.jobs.into_iter().map(read_job).collect()
 }
 

@@ -17,7 +17,6 @@ mod renewal;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_types::{FencingToken, JobName, MemberId};
 use tokio::time::Instant;
 
@@ -26,9 +25,9 @@ pub use list::{JobDescription, JobOwner};
 pub use ownership::JobOwnership;
 pub use questions::JobQuestion;
 
+use crate::ClientError;
 use crate::core::Core;
 use crate::deadline;
-use crate::{ClientError, NodeChannel};
 
 /// Acquires jobs and lists them. Cheap to clone.
 ///
@@ -94,9 +93,4 @@ impl Jobs {
     pub async fn list(&self) -> Result<Vec<JobDescription>, ClientError> {
         list::list(&self.core).await
     }
-}
-
-fn jobs_client(channel: NodeChannel) -> JobsClient<NodeChannel> {
-    JobsClient::new(channel)
-        .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
 }

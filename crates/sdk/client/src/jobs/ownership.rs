@@ -12,8 +12,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::acquisition::Acquired;
 use super::renewal::{OwnershipState, Renewal};
-use super::{Claim, JobQuestion, jobs_client, questions};
-use crate::core::{Core, Repeat, within};
+use super::{Claim, JobQuestion, questions};
+use crate::core::{Core, Repeat};
 use crate::{ClientError, ProducerOwner};
 
 /// The ownership of a job by this process. It is renewed in the background.
@@ -129,14 +129,13 @@ impl JobOwnership {
             owner_id: self.claim.owner.to_string(),
             token: self.claim.token.get(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { jobs_client(channel).release_job(request).await }
-        };
         // After this time the ownership has ended anyway.
         let timeout = self.session_timeout.min(self.core.config.deadline);
         let deadline = Instant::now() + timeout;
-        let released = self.core.call_until(deadline, Repeat::Always, send).await;
+        let released = self
+            .core
+            .call_until(deadline, Repeat::Always, request)
+            .await;
         released.map(drop)
     }
 }

@@ -8,8 +8,8 @@ use flotilla_protocol::v1;
 use flotilla_types::JobName;
 use tokio::time::Instant;
 
-use super::{Claim, Jobs, jobs_client};
-use crate::core::{Core, Repeat, within};
+use super::{Claim, Jobs};
+use crate::core::{Call, Core, Repeat};
 use crate::{ClientError, deadline};
 
 /// How long a node waits for a question or a reply at a time.
@@ -32,16 +32,12 @@ impl Jobs {
         timeout: Duration,
     ) -> Result<Bytes, ClientError> {
         let deadline = deadline::after(Instant::now(), timeout);
-        let send = |channel, left: Duration| {
-            let request = v1::AskOwnerRequest {
-                job: job.to_string(),
-                question: question.clone(),
-                max_wait_ms: wait_ms(left),
-            };
-            let request = within(left, request);
-            async move { jobs_client(channel).ask_owner(request).await }
-        };
-        let response = self.core.call_until(deadline, Repeat::Always, send);
+        let call = Call::per_attempt(|left| v1::AskOwnerRequest {
+            job: job.to_string(),
+            question: question.clone(),
+            max_wait_ms: wait_ms(left),
+        });
+        let response = self.core.call_until(deadline, Repeat::Always, call);
         Ok(response.await?.answer)
     }
 }
@@ -54,12 +50,8 @@ pub(super) async fn take(core: &Core, claim: &Claim) -> Result<Vec<JobQuestion>,
         token: claim.token.get(),
         max_wait_ms: WAIT_AT_A_TIME.as_millis() as u32,
     };
-    let send = |channel, timeout| {
-        let request = within(timeout, request.clone());
-        async move { jobs_client(channel).take_questions(request).await }
-    };
     let timeout = WAIT_AT_A_TIME + core.config.attempt_timeout;
-    let taken = core.attempt_nth(0, timeout, &send).await?;
+    let taken = core.attempt_nth(0, timeout, request).await?;
     let questions = taken.questions.into_iter();
     let questions = questions.map(|question| JobQuestion {
         question: question.question,
@@ -79,11 +71,7 @@ pub(super) async fn reply(
         number: question.number,
         answer: reply,
     };
-    let send = |channel, timeout| {
-        let request = within(timeout, request.clone());
-        async move { jobs_client(channel).answer_question(request).await }
-    };
-    core.call(Repeat::Always, send).await.map(drop)
+    core.call(Repeat::Always, request).await.map(drop)
 }
 
 /// Leaves time for the response.

@@ -19,10 +19,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::{debug, warn};
 
+use super::Claim;
 use super::acquisition::Acquired;
-use super::{Claim, jobs_client};
 use crate::backoff::Backoff;
-use crate::core::{Core, within};
+use crate::core::Core;
 
 /// Reports are sent at most this often.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -134,13 +134,9 @@ impl Renewal {
             token: self.claim.token.get(),
             report: self.report.borrow().clone(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { jobs_client(channel).renew_job(request).await }
-        };
         // Leaves time for a third attempt after two nodes that do not respond.
         let timeout = (self.session_timeout / 5).min(self.core.config.attempt_timeout);
-        let response = self.core.attempt_nth(self.failures, timeout, &send).await;
+        let response = self.core.attempt_nth(self.failures, timeout, request).await;
         response.map(drop)
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use flotilla_protocol::{ApiError, ClusterOrigin, LeaderHint, v1};
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
+use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::{Instant, timeout_at};
 
@@ -97,17 +98,19 @@ impl Metadata {
 
     /// Like [`topic`](Self::topic), but always requests the metadata: the topic may have more partitions now,
     /// or have been deleted and created again.
-    pub(crate) async fn topic_now(
-        &self,
-        topic: &TopicName,
+    pub(crate) fn topic_now<'a>(
+        &'a self,
+        topic: &'a TopicName,
         deadline: Instant,
-    ) -> Result<Arc<TopicView>, ClientError> {
-        let newly_used = self.topics.lock().insert(topic.clone());
-        let view = self.ask_for_topic(topic, deadline).await;
-        if newly_used && view.is_err() {
-            self.topics.lock().remove(topic);
-        }
-        view
+    ) -> BoxFuture<'a, Result<Arc<TopicView>, ClientError>> {
+        Box::pin(async move {
+            let newly_used = self.topics.lock().insert(topic.clone());
+            let view = self.ask_for_topic(topic, deadline).await;
+            if newly_used && view.is_err() {
+                self.topics.lock().remove(topic);
+            }
+            view
+        })
     }
 
     /// As [`topic`](Self::topic). If `partition` is not known, it may have been added a moment ago: asks for a short time
@@ -133,30 +136,32 @@ impl Metadata {
 
     /// Like [`topic`](Self::topic), but requests the metadata only once. If the node does not know the topic,
     /// this fails immediately, although the topic may have been created a moment ago.
-    pub(crate) async fn topic_at_once(
-        &self,
-        topic: &TopicName,
+    pub(crate) fn topic_at_once<'a>(
+        &'a self,
+        topic: &'a TopicName,
         deadline: Instant,
-    ) -> Result<Arc<TopicView>, ClientError> {
-        if let Some(view) = self.fresh_topic(topic) {
-            return Ok(view);
-        }
-        let newly_used = self.topics.lock().insert(topic.clone());
-        // Another task may have just sent a request, but for other topics.
-        for _ in 0..2 {
-            self.refresh(self.version(), deadline).await?;
-            match self.view().topic(topic) {
-                Some(Ok(view)) => return Ok(Arc::clone(view)),
-                Some(Err(error)) => {
-                    if newly_used {
-                        self.topics.lock().remove(topic);
-                    }
-                    return Err(error.clone().into());
-                }
-                None => {}
+    ) -> BoxFuture<'a, Result<Arc<TopicView>, ClientError>> {
+        Box::pin(async move {
+            if let Some(view) = self.fresh_topic(topic) {
+                return Ok(view);
             }
-        }
-        Err(ClientError::missing("a topic"))
+            let newly_used = self.topics.lock().insert(topic.clone());
+            // Another task may have just sent a request, but for other topics.
+            for _ in 0..2 {
+                self.refresh(self.version(), deadline).await?;
+                match self.view().topic(topic) {
+                    Some(Ok(view)) => return Ok(Arc::clone(view)),
+                    Some(Err(error)) => {
+                        if newly_used {
+                            self.topics.lock().remove(topic);
+                        }
+                        return Err(error.clone().into());
+                    }
+                    None => {}
+                }
+            }
+            Err(ClientError::missing("a topic"))
+        })
     }
 
     /// The id of the topic with this name, if it is cached.
@@ -215,15 +220,17 @@ impl Metadata {
 
     /// Whether the node at this address responds promptly and knows its cluster. One that waits with an empty disk does not.
     /// If there is no response, the node is marked as unreachable.
-    pub(crate) async fn responds(&self, address: &str) -> bool {
-        if self.is_unreachable(address) {
-            return false;
-        }
-        let asked = ask(&self.channels, address, &BTreeSet::new(), PROBE_TIMEOUT).await;
-        if asked.is_err() {
-            self.note_unreachable(address);
-        }
-        asked.is_ok_and(|response| !response.get_ref().nodes.is_empty())
+    pub(crate) fn responds<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            if self.is_unreachable(address) {
+                return false;
+            }
+            let asked = ask(&self.channels, address, &BTreeSet::new(), PROBE_TIMEOUT).await;
+            if asked.is_err() {
+                self.note_unreachable(address);
+            }
+            asked.is_ok_and(|response| !response.get_ref().nodes.is_empty())
+        })
     }
 
     /// Marks the node at this address as unreachable. Until it can be reached again, requests for it are sent

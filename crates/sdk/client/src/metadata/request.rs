@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, TOPICS_PER_REQUEST_MAX};
-use flotilla_protocol::v1::metadata_client::MetadataClient;
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::limits::TOPICS_PER_REQUEST_MAX;
+use flotilla_protocol::{ApiError, Rpc, WireMessage, call_unary, decode_response, v1};
 use flotilla_types::{ErrorCode, TopicName};
 use tokio::time;
-use tonic::Response;
+use tonic::{Request, Response};
 
 use crate::channels::{Channels, read_status};
 
@@ -21,7 +20,6 @@ pub(super) async fn ask(
     let channel = channels
         .get(address)
         .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
-    let mut client = MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
     // An empty list requests all topics, unless only the nodes are needed.
     let request = v1::GetMetadataRequest {
         nodes_only: topics.is_empty(),
@@ -31,8 +29,10 @@ pub(super) async fn ask(
             topics.iter().map(TopicName::to_string).collect()
         },
     };
-    match time::timeout(timeout, client.get_metadata(request)).await {
-        Ok(Ok(response)) => Ok(response),
+    let request = Request::new(request.to_bytes());
+    let response = call_unary(channel, v1::GetMetadataRequest::METHOD, request);
+    match time::timeout(timeout, response).await {
+        Ok(Ok(response)) => Ok(decode_response(response)?),
         Ok(Err(status)) => Err(read_status(address, &status)),
         Err(_) => Err(ApiError::new(
             ErrorCode::Timeout,

@@ -9,8 +9,6 @@ use std::sync::Arc;
 
 use flotilla_protocol::ApiError;
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::metadata_client::MetadataClient;
-use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_types::{
     ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, SourcePosition, TopicName,
 };
@@ -20,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use super::config::ProducerOwner;
 use super::window::Identity;
 use crate::ClientError;
-use crate::core::{Core, Repeat, within};
+use crate::core::{Core, Repeat};
 
 pub(super) struct Identities {
     core: Arc<Core>,
@@ -75,16 +73,9 @@ impl Identities {
 
 /// Allocates a new identity.
 pub(super) async fn allocate(core: &Core, deadline: Instant) -> Result<Identity, ClientError> {
-    let send = |channel, timeout| {
-        let request = within(timeout, v1::AllocateProducerIdRequest {});
-        async move {
-            MetadataClient::new(channel)
-                .allocate_producer_id(request)
-                .await
-        }
-    };
+    let request = v1::AllocateProducerIdRequest {};
     // A retry may allocate an id that is never used, which is harmless.
-    let response = core.call_until(deadline, Repeat::Always, send).await?;
+    let response = core.call_until(deadline, Repeat::Always, request).await?;
     Ok(Identity {
         id: ProducerId::new(response.producer_id),
         epoch: read_epoch(response.producer_epoch)?,
@@ -108,12 +99,8 @@ pub(super) async fn fence(
         no_forward: false,
         instance: rand::random(),
     };
-    let send = |channel, timeout| {
-        let request = within(timeout, request.clone());
-        async move { ProduceClient::new(channel).fence_producer(request).await }
-    };
     // Fencing an instance again has no effect.
-    let fenced = core.call_until(deadline, Repeat::Always, send).await?;
+    let fenced = core.call_until(deadline, Repeat::Always, request).await?;
     let identity = Identity {
         id: ProducerId::owned(owner.token),
         epoch: read_epoch(fenced.producer_epoch)?,

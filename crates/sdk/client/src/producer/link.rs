@@ -388,7 +388,7 @@ async fn unresponsive(address: &str, core: &Core, pending: &Mutex<Pending>) {
         let silence = pending.lock().silence();
         if silence < DOUBT {
             sleep(DOUBT.saturating_sub(silence)).await;
-        } else if Box::pin(core.metadata.responds(address)).await {
+        } else if core.metadata.responds(address).await {
             sleep(DOUBT).await;
         } else if pending.lock().silence() >= DOUBT {
             return;

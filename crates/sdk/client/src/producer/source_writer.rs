@@ -1,21 +1,20 @@
 //! Copies records from a source to one partition, each exactly once.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use flotilla_batch::{BatchBuilder, BatchProducer, Compression};
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_types::limits::PRODUCE_TIMEOUT_MS_MAX;
 use flotilla_types::{Offset, PartitionIndex, Sequence, SourcePosition, TopicName};
+use futures::future::BoxFuture;
 
 use super::config::ProducerOwner;
 use super::identities::fence;
 use super::record::ProducerRecord;
 use super::window::Identity;
 use crate::ClientError;
-use crate::core::{Core, Repeat, within};
+use crate::core::{Call, Core, Repeat};
 
 /// Writes the records of a source to one partition, on behalf of a job owner. The partition stores a position with each
 /// batch, and the next writer of the job gets the latest one. So it knows which records are stored, whatever has happened
@@ -35,21 +34,23 @@ pub struct SourceWriter {
 
 impl SourceWriter {
     /// Fences all earlier writers of the job. They can append nothing more to the partition.
-    pub(crate) async fn open(
+    pub(crate) fn open(
         core: Arc<Core>,
         owner: &ProducerOwner,
         topic: TopicName,
         partition: PartitionIndex,
-    ) -> Result<Self, ClientError> {
-        let deadline = core.deadline();
-        let (identity, position) = fence(&core, owner, &topic, partition, deadline).await?;
-        Ok(Self {
-            core,
-            topic,
-            partition,
-            identity,
-            next: Sequence::new(0),
-            position,
+    ) -> BoxFuture<'_, Result<Self, ClientError>> {
+        Box::pin(async move {
+            let deadline = core.deadline();
+            let (identity, position) = fence(&core, owner, &topic, partition, deadline).await?;
+            Ok(Self {
+                core,
+                topic,
+                partition,
+                identity,
+                next: Sequence::new(0),
+                position,
+            })
         })
     }
 
@@ -65,40 +66,48 @@ impl SourceWriter {
         records: &[ProducerRecord],
         position: SourcePosition,
     ) -> Result<Offset, ClientError> {
-        let mut builder = BatchBuilder::new(Compression::None);
-        for record in records {
-            let timestamp = record.timestamp.unwrap_or_else(self.core.config.clock);
-            let (key, value) = (record.key.as_deref(), record.value.as_deref());
-            builder.push(timestamp, key, value, &record.headers)?;
-        }
-        let producer = BatchProducer {
-            id: self.identity.id,
-            epoch: self.identity.epoch,
-            base_sequence: self.next,
-        };
-        let batch = builder.build(Some(producer))?;
-        let positioned = v1::PositionedBatch {
-            position: position.as_bytes().clone(),
-            batch: batch.as_bytes().clone(),
-        };
-        let send = |channel, timeout: Duration| {
-            let timeout_ms = timeout.as_millis();
-            let timeout_ms = timeout_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
-            let request = v1::ProduceRequest {
-                topic: self.topic.to_string(),
-                partition: Some(self.partition.get()),
-                timeout_ms: timeout_ms as u32,
-                payload: Some(Payload::Positioned(positioned.clone())),
-                ..v1::ProduceRequest::default()
+        self.append_boxed(records, position).await
+    }
+
+    fn append_boxed<'a>(
+        &'a mut self,
+        records: &'a [ProducerRecord],
+        position: SourcePosition,
+    ) -> BoxFuture<'a, Result<Offset, ClientError>> {
+        Box::pin(async move {
+            let mut builder = BatchBuilder::new(Compression::None);
+            for record in records {
+                let timestamp = record.timestamp.unwrap_or_else(self.core.config.clock);
+                let (key, value) = (record.key.as_deref(), record.value.as_deref());
+                builder.push(timestamp, key, value, &record.headers)?;
+            }
+            let producer = BatchProducer {
+                id: self.identity.id,
+                epoch: self.identity.epoch,
+                base_sequence: self.next,
             };
-            let request = within(timeout, request);
-            async move { ProduceClient::new(channel).produce(request).await }
-        };
-        // The partition recognises a retry by its sequence number.
-        let deadline = self.core.deadline();
-        let stored = self.core.call_until(deadline, Repeat::Always, send).await?;
-        self.next = self.next.advance(batch.record_count());
-        self.position = Some(position);
-        Ok(Offset::new(stored.base_offset))
+            let batch = builder.build(Some(producer))?;
+            let positioned = v1::PositionedBatch {
+                position: position.as_bytes().clone(),
+                batch: batch.as_bytes().clone(),
+            };
+            let call = Call::per_attempt(|timeout| {
+                let timeout_ms = timeout.as_millis();
+                let timeout_ms = timeout_ms.clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
+                v1::ProduceRequest {
+                    topic: self.topic.to_string(),
+                    partition: Some(self.partition.get()),
+                    timeout_ms: timeout_ms as u32,
+                    payload: Some(Payload::Positioned(positioned.clone())),
+                    ..v1::ProduceRequest::default()
+                }
+            });
+            // The partition recognises a retry by its sequence number.
+            let deadline = self.core.deadline();
+            let stored = self.core.call_until(deadline, Repeat::Always, call).await?;
+            self.next = self.next.advance(batch.record_count());
+            self.position = Some(position);
+            Ok(Offset::new(stored.base_offset))
+        })
     }
 }

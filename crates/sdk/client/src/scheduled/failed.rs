@@ -5,8 +5,8 @@ use flotilla_batch::Header;
 use flotilla_protocol::v1;
 use flotilla_types::{Timestamp, TopicName};
 
-use super::{ScheduledFilter, scheduled_client};
-use crate::core::{Repeat, within};
+use super::ScheduledFilter;
+use crate::core::Repeat;
 use crate::{Admin, ApiError, ClientError};
 
 /// A scheduled message that its topic has refused.
@@ -70,15 +70,7 @@ impl Admin {
             limit,
             page: page.unwrap_or_default().to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                scheduled_client(channel)
-                    .list_failed_messages(request)
-                    .await
-            }
-        };
-        let listed = self.core().call(Repeat::Always, send).await?;
+        let listed = self.core().call(Repeat::Always, request).await?;
         let messages = listed.messages.into_iter().map(read);
         Ok(FailedPage {
             messages: messages.collect::<Result<_, _>>()?,
@@ -98,15 +90,7 @@ impl Admin {
             filter: Some(write_filter(filter, scheduled_id)),
             page: page.unwrap_or_default().to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                scheduled_client(channel)
-                    .redrive_failed_messages(request)
-                    .await
-            }
-        };
-        let redriven = self.core().call(Repeat::IfDefinite, send).await?;
+        let redriven = self.core().call(Repeat::IfDefinite, request).await?;
         Ok(RedrivenMessages {
             published: redriven.published.into(),
             refused: redriven.refused.into(),
@@ -126,15 +110,7 @@ impl Admin {
             filter: Some(write_filter(filter, scheduled_id)),
             page: page.unwrap_or_default().to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                scheduled_client(channel)
-                    .discard_failed_messages(request)
-                    .await
-            }
-        };
-        let response = self.core().call(Repeat::IfDefinite, send).await?;
+        let response = self.core().call(Repeat::IfDefinite, request).await?;
         Ok(DiscardedMessages {
             discarded: response.discarded.into(),
             next_page: unless_empty(response.next_page),

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::schedule_message_request::Due;
-use flotilla_protocol::v1::scheduled_messages_client::ScheduledMessagesClient;
 use flotilla_types::{Timestamp, TopicName};
+use futures::future::BoxFuture;
 
-use crate::core::{Core, Repeat, within};
+use crate::core::{Call, Core, Repeat};
 use crate::indefinite_attempts::IndefiniteAttempts;
-use crate::{Admin, ApiError, ClientError, NodeChannel, Publication};
+use crate::{Admin, ApiError, ClientError, Publication};
 
 pub use failed::{DiscardedMessages, FailedMessage, FailedPage, RedrivenMessages};
 pub use search::{CanceledMessages, ScheduledFilter, WaitingMessage, WaitingPage};
@@ -76,66 +76,58 @@ impl Admin {
         let request = v1::CancelScheduledMessageRequest {
             scheduled_id: id.to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                scheduled_client(channel)
-                    .cancel_scheduled_message(request)
-                    .await
-            }
-        };
-        self.core().call(Repeat::IfDefinite, send).await.map(drop)
+        self.core()
+            .call(Repeat::IfDefinite, request)
+            .await
+            .map(drop)
     }
 }
 
-pub(crate) async fn schedule(
+pub(crate) fn schedule(
     core: &Core,
     publication: Publication,
     due: When,
     call_id: Option<String>,
-) -> Result<ScheduleOutcome, ClientError> {
-    core.config.check_credentials()?;
-    let topic = publication.record.topic.clone();
-    // A node recognises a retry by the message id.
-    let repeat = match publication.message_id {
-        Some(_) => Repeat::Always,
-        None => Repeat::IfDefinite,
-    };
-    let request = v1::ScheduleMessageRequest {
-        topic: topic.to_string(),
-        partition: publication
-            .record
-            .partition
-            .map(|partition| partition.get()),
-        record: Some(publication.into_message()),
-        due: Some(match due {
-            When::At(at) => Due::AtMs(at.as_millis()),
-            When::After(delay) => {
-                Due::AfterMs(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX))
-            }
-        }),
-        call_id: Some(call_id.unwrap_or_else(|| format!("{:016x}", rand::random::<u64>()))),
-    };
-    let indefinite = IndefiniteAttempts::default();
-    let send = |channel, timeout| {
-        let request = within(timeout, request.clone());
-        indefinite
-            .clone()
-            .attempt(async move { scheduled_client(channel).schedule_message(request).await })
-    };
-    let scheduled = core.call(repeat, send).await;
-    let scheduled = scheduled.map_err(|error| indefinite.resolve(error))?;
-    let message = ScheduledMessage {
-        id: scheduled.scheduled_id,
-        topic,
-        due: Timestamp::from_millis(scheduled.due_ms),
-    };
-    Ok(ScheduleOutcome {
-        scheduled: Scheduled {
-            message,
-            duplicate: scheduled.duplicate,
-        },
-        has_other_value: scheduled.has_other_value,
+) -> BoxFuture<'_, Result<ScheduleOutcome, ClientError>> {
+    Box::pin(async move {
+        core.config.check_credentials()?;
+        let topic = publication.record.topic.clone();
+        // A node recognises a retry by the message id.
+        let repeat = match publication.message_id {
+            Some(_) => Repeat::Always,
+            None => Repeat::IfDefinite,
+        };
+        let request = v1::ScheduleMessageRequest {
+            topic: topic.to_string(),
+            partition: publication
+                .record
+                .partition
+                .map(|partition| partition.get()),
+            record: Some(publication.into_message()),
+            due: Some(match due {
+                When::At(at) => Due::AtMs(at.as_millis()),
+                When::After(delay) => {
+                    Due::AfterMs(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX))
+                }
+            }),
+            call_id: Some(call_id.unwrap_or_else(|| format!("{:016x}", rand::random::<u64>()))),
+        };
+        let indefinite = IndefiniteAttempts::default();
+        let call = Call::new(&request).tracked_by(&indefinite);
+        let scheduled = core.call(repeat, call).await;
+        let scheduled = scheduled.map_err(|error| indefinite.resolve(error))?;
+        let message = ScheduledMessage {
+            id: scheduled.scheduled_id,
+            topic,
+            due: Timestamp::from_millis(scheduled.due_ms),
+        };
+        Ok(ScheduleOutcome {
+            scheduled: Scheduled {
+                message,
+                duplicate: scheduled.duplicate,
+            },
+            has_other_value: scheduled.has_other_value,
+        })
     })
 }
 
@@ -153,8 +145,4 @@ fn read(message: v1::ScheduledMessage) -> Result<ScheduledMessage, ClientError> 
         topic: TopicName::parse(&message.topic).map_err(ApiError::from)?,
         due: Timestamp::from_millis(message.due_ms),
     })
-}
-
-fn scheduled_client(channel: NodeChannel) -> ScheduledMessagesClient<NodeChannel> {
-    ScheduledMessagesClient::new(channel)
 }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use flotilla_protocol::v1;
 use flotilla_types::TopicName;
 
-use super::{ScheduledMessage, read, scheduled_client};
-use crate::core::{Repeat, within};
+use super::{ScheduledMessage, read};
+use crate::core::{Call, Repeat};
 use crate::{Admin, ClientError};
 
 /// Selects scheduled messages. A message must match all fields that are set. The default selects all messages.
@@ -90,15 +90,10 @@ impl Admin {
             key: filter.key.clone(),
             page: page.unwrap_or_default().to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                scheduled_client(channel)
-                    .list_scheduled_messages(request)
-                    .await
-            }
-        };
-        let listed = self.core().call(Repeat::Always, send).await?;
+        let listed = self
+            .core()
+            .call(Repeat::Always, Call::new(&request))
+            .await?;
         let is_search = request.message_id.is_some() || request.key.is_some();
         if (is_search || !request.page.is_empty()) && !listed.supports_search {
             return Err(ClientError::invalid(
@@ -155,15 +150,7 @@ impl Admin {
             key: filter.key.clone(),
             all,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                scheduled_client(channel)
-                    .cancel_matching_messages(request)
-                    .await
-            }
-        };
-        let canceled = self.core().call(Repeat::IfDefinite, send).await?;
+        let canceled = self.core().call(Repeat::IfDefinite, request).await?;
         Ok(CanceledMessages {
             scheduled_ids: canceled.scheduled_ids,
             has_more: canceled.has_more,

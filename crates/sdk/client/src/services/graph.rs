@@ -8,9 +8,8 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_types::ServiceType;
 
 use super::ServiceMessages;
-use super::messages::messages_client;
 use crate::ClientError;
-use crate::core::{Repeat, within};
+use crate::core::Repeat;
 
 /// The name of the senders that are not services.
 const EXTERNAL: &str = "(external)";
@@ -52,11 +51,8 @@ impl ServiceMessages {
     pub async fn graph(&self, period: Duration) -> Result<ServiceGraph, ClientError> {
         // 0 would mean the default.
         let period_ms = u32::try_from(period.as_millis()).unwrap_or(u32::MAX).max(1);
-        let send = |channel, timeout| {
-            let request = within(timeout, v1::GetServiceGraphRequest { period_ms });
-            async move { messages_client(channel).get_service_graph(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let request = v1::GetServiceGraphRequest { period_ms };
+        let response = self.core.call(Repeat::Always, request).await?;
         let edges = response
             .traffic
             .into_iter()
@@ -72,22 +68,12 @@ impl ServiceMessages {
         service: &ServiceType,
         traffic: &[ServiceTraffic],
     ) -> Result<(), ClientError> {
-        let send = |channel, timeout| {
-            let traffic = traffic.iter().map(ServiceTraffic::write).collect();
-            let request = within(
-                timeout,
-                v1::ReportServiceTrafficRequest {
-                    r#type: service.to_string(),
-                    traffic,
-                },
-            );
-            async move {
-                messages_client(channel)
-                    .report_service_traffic(request)
-                    .await
-            }
+        let traffic = traffic.iter().map(ServiceTraffic::write).collect();
+        let request = v1::ReportServiceTrafficRequest {
+            r#type: service.to_string(),
+            traffic,
         };
-        self.core.call(Repeat::IfDefinite, send).await.map(drop)
+        self.core.call(Repeat::IfDefinite, request).await.map(drop)
     }
 }
 

@@ -11,11 +11,11 @@ use flotilla_types::{
     ErrorCode, GroupId, InstanceId, Offset, PartitionIndex, ServiceType, Timestamp, TopicId,
     TopicName,
 };
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::messages::messages_client;
 use super::{ServiceMessage, ServiceMessages, ServiceReply};
-use crate::core::{Destination, Repeat, within};
+use crate::core::{Call, Destination, Repeat};
 use crate::dead_letter::{
     DEAD_LETTER_ATTEMPTS_HEADER, DEAD_LETTER_OFFSET_HEADER, DEAD_LETTER_PARTITION_HEADER,
     DEAD_LETTER_PUBLISH_TIME_HEADER, DEAD_LETTER_REASON_HEADER, DEAD_LETTER_TOPIC_HEADER,
@@ -115,25 +115,36 @@ impl Inbox {
         reply: ServiceReply,
         deadline: Instant,
     ) -> Result<(), ClientError> {
-        let (partition, correlation_id) = request;
-        let request = v1::ReplyToCallRequest {
-            r#type: self.service.to_string(),
-            correlation_id: correlation_id.to_owned(),
-            reply: Some(reply.into_wire()),
-        };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { messages_client(channel).reply_to_call(request).await }
-        };
-        let core = &self.messages.core;
-        let destination = Destination::Replies(self.service.clone(), partition);
-        let timeout = crate::deadline::share_of(deadline, 2, core.config.attempt_timeout);
-        let response = match core.attempt_at_leader(&destination, timeout, &send).await {
-            Some(Ok(response)) => response,
-            Some(Err(_)) | None => core.call_until(deadline, Repeat::Always, send).await?,
-        };
-        core.learn_leader(destination, response.leader_address);
-        Ok(())
+        self.reply_boxed(request, reply, deadline).await
+    }
+
+    fn reply_boxed<'a>(
+        &'a self,
+        request: (PartitionIndex, &'a str),
+        reply: ServiceReply,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            let (partition, correlation_id) = request;
+            let request = v1::ReplyToCallRequest {
+                r#type: self.service.to_string(),
+                correlation_id: correlation_id.to_owned(),
+                reply: Some(reply.into_wire()),
+            };
+            let call = Call::new(&request);
+            let core = &self.messages.core;
+            let destination = Destination::Replies(self.service.clone(), partition);
+            let timeout = crate::deadline::share_of(deadline, 2, core.config.attempt_timeout);
+            let response = match core
+                .attempt_at_leader(&destination, timeout, call.clone())
+                .await
+            {
+                Some(Ok(response)) => response,
+                Some(Err(_)) | None => core.call_until(deadline, Repeat::Always, call).await?,
+            };
+            core.learn_leader(destination, response.leader_address);
+            Ok(())
+        })
     }
 
     /// Writes a message that cannot be handled to the dead-letter topic of the service.
@@ -166,17 +177,11 @@ impl ServiceMessages {
         service: &ServiceType,
         instance: &InstanceId,
     ) -> Result<Inbox, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(
-                timeout,
-                v1::OpenInboxRequest {
-                    r#type: service.to_string(),
-                    instance: instance.to_string(),
-                },
-            );
-            async move { messages_client(channel).open_inbox(request).await }
+        let request = v1::OpenInboxRequest {
+            r#type: service.to_string(),
+            instance: instance.to_string(),
         };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         let (topic, group) = (
             |name| TopicName::parse(name).map_err(ApiError::from),
             |id| GroupId::parse(id).map_err(ApiError::from),
@@ -199,38 +204,47 @@ impl ServiceMessages {
         &self,
         service: &ServiceType,
     ) -> Result<Option<InboxStatus>, ClientError> {
-        let (topic, dead_letter_topic) = (inbox_topic(service), dead_letter_topic(service));
-        let ranges = match self.ranges(&topic).await {
-            Err(error) if error.code() == ErrorCode::UnknownTopic => return Ok(None),
-            ranges => ranges?,
-        };
-        let committed = match self
-            .admin()
-            .committed_offsets(&inbox_group(service), std::slice::from_ref(&topic))
-            .await
-        {
-            Err(error) if error.code() == ErrorCode::UnknownGroup => Vec::new(),
-            committed => committed?,
-        };
-        let waiting = ranges.iter().map(|(partition, start, end)| {
-            let position = committed
+        self.inbox_status_boxed(service).await
+    }
+
+    fn inbox_status_boxed<'a>(
+        &'a self,
+        service: &'a ServiceType,
+    ) -> BoxFuture<'a, Result<Option<InboxStatus>, ClientError>> {
+        Box::pin(async move {
+            let (topic, dead_letter_topic) = (inbox_topic(service), dead_letter_topic(service));
+            let ranges = match self.ranges(&topic).await {
+                Err(error) if error.code() == ErrorCode::UnknownTopic => return Ok(None),
+                ranges => ranges?,
+            };
+            let committed = match self
+                .admin()
+                .committed_offsets(&inbox_group(service), std::slice::from_ref(&topic))
+                .await
+            {
+                Err(error) if error.code() == ErrorCode::UnknownGroup => Vec::new(),
+                committed => committed?,
+            };
+            let waiting = ranges.iter().map(|(partition, start, end)| {
+                let position = committed
+                    .iter()
+                    .find(|one| one.name.partition == *partition)
+                    .map(|one| one.offset);
+                end.get()
+                    .saturating_sub(position.unwrap_or(*start).max(*start).get())
+            });
+            let letters = self.ranges(&dead_letter_topic).await?;
+            let dead_letters = letters
                 .iter()
-                .find(|one| one.name.partition == *partition)
-                .map(|one| one.offset);
-            end.get()
-                .saturating_sub(position.unwrap_or(*start).max(*start).get())
-        });
-        let letters = self.ranges(&dead_letter_topic).await?;
-        let dead_letters = letters
-            .iter()
-            .map(|(_, start, end)| end.get().saturating_sub(start.get()))
-            .sum();
-        Ok(Some(InboxStatus {
-            topic,
-            waiting: waiting.sum(),
-            dead_letter_topic,
-            dead_letters,
-        }))
+                .map(|(_, start, end)| end.get().saturating_sub(start.get()))
+                .sum();
+            Ok(Some(InboxStatus {
+                topic,
+                waiting: waiting.sum(),
+                dead_letter_topic,
+                dead_letters,
+            }))
+        })
     }
 
     /// Moves the dead letters of a service back to its inbox, and returns their number. Calls `on_progress` with the number so far.

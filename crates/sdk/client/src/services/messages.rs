@@ -4,20 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::{
-    GRPC_MESSAGE_BYTES_MAX, PACKED_BATCH_BYTES_MAX, SERVICE_CALL_MS_MAX,
-    SERVICE_MESSAGES_PER_REQUEST_MAX,
+    PACKED_BATCH_BYTES_MAX, SERVICE_CALL_MS_MAX, SERVICE_MESSAGES_PER_REQUEST_MAX,
 };
 use flotilla_protocol::services::request_slot;
-use flotilla_protocol::v1::service_messages_client::ServiceMessagesClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, Offset, PartitionIndex};
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::{ServiceMessage, ServiceReply};
 use crate::backoff::Backoff;
-use crate::core::{Core, Destination, Repeat, within};
+use crate::core::{Call, Core, Destination, Repeat};
 use crate::indefinite_attempts::IndefiniteAttempts;
-use crate::{ClientError, NodeChannel, Published};
+use crate::{ClientError, Published};
 
 /// Maximum size of the names of the headers, and of the other fields of a record.
 const RECORD_OVERHEAD_BYTES: usize = 256;
@@ -70,35 +69,26 @@ impl ServiceMessages {
         Ok(stored)
     }
 
-    async fn send_part(
+    fn send_part(
         &self,
         messages: Vec<v1::ServiceMessage>,
-    ) -> Result<Vec<Published>, ClientError> {
-        let indefinite = IndefiniteAttempts::default();
-        let send = |channel, attempt_timeout| {
-            let request = within(
-                attempt_timeout,
-                v1::SendServiceMessagesRequest {
-                    messages: messages.clone(),
-                },
-            );
-            indefinite.clone().attempt(async move {
-                messages_client(channel)
-                    .send_service_messages(request)
-                    .await
-            })
-        };
-        let response = self
-            .core
-            .call(Repeat::Always, send)
-            .await
-            .map_err(|error| indefinite.resolve(error))?;
-        let stored = response.positions.into_iter().map(|position| Published {
-            partition: PartitionIndex::new(position.partition),
-            offset: Offset::new(position.offset),
-            duplicate: position.duplicate,
-        });
-        Ok(stored.collect())
+    ) -> BoxFuture<'_, Result<Vec<Published>, ClientError>> {
+        Box::pin(async move {
+            let indefinite = IndefiniteAttempts::default();
+            let request = v1::SendServiceMessagesRequest { messages };
+            let call = Call::new(&request).tracked_by(&indefinite);
+            let response = self
+                .core
+                .call(Repeat::Always, call)
+                .await
+                .map_err(|error| indefinite.resolve(error))?;
+            let stored = response.positions.into_iter().map(|position| Published {
+                partition: PartitionIndex::new(position.partition),
+                offset: Offset::new(position.offset),
+                duplicate: position.duplicate,
+            });
+            Ok(stored.collect())
+        })
     }
 
     /// Stores a request, and waits for its reply, for at most 60 seconds. If the node fails in the meantime, another one returns
@@ -109,67 +99,78 @@ impl ServiceMessages {
         request: ServiceMessage,
         timeout: Duration,
     ) -> Result<ServiceReply, ClientError> {
-        if timeout > Duration::from_millis(SERVICE_CALL_MS_MAX.into()) {
-            return Err(ClientError::invalid("a call can wait for at most 60 s"));
-        }
-        let (began, service, message) = (Instant::now(), request.to.clone(), request.into_wire());
-        let destination = Destination::Inbox(service, request_slot(&message.id));
-        let left = || timeout.saturating_sub(began.elapsed());
-        let indefinite = IndefiniteAttempts::default();
-        let send = |channel, _| {
-            // 0 would mean the default.
-            let request = v1::CallServiceRequest {
+        self.call_boxed(request, timeout).await
+    }
+
+    fn call_boxed(
+        &self,
+        request: ServiceMessage,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<ServiceReply, ClientError>> {
+        Box::pin(async move {
+            if timeout > Duration::from_millis(SERVICE_CALL_MS_MAX.into()) {
+                return Err(ClientError::invalid("a call can wait for at most 60 s"));
+            }
+            let (began, service, message) =
+                (Instant::now(), request.to.clone(), request.into_wire());
+            let destination = Destination::Inbox(service, request_slot(&message.id));
+            let left = || timeout.saturating_sub(began.elapsed());
+            let indefinite = IndefiniteAttempts::default();
+            let call = Call::per_attempt(|_| v1::CallServiceRequest {
                 message: Some(message.clone()),
+                // 0 would mean the default.
                 timeout_ms: (left().as_millis() as u32).max(1),
-            };
-            indefinite
-                .clone()
-                .attempt(async move { messages_client(channel).call_service(request).await })
-        };
-        let mut backoff = Backoff::new(&self.core.config);
-        let mut nth = 0;
-        loop {
-            // A node that hangs must leave time for another one.
-            let share = self.core.config.attempt_timeout.max(timeout / 2);
-            let attempt_timeout = if left() <= share {
-                left() + RESPONSE_GRACE
-            } else {
-                share
-            };
-            let at_leader = if nth == 0 {
-                self.core
-                    .attempt_at_leader(&destination, attempt_timeout, &send)
-                    .await
-            } else {
-                None
-            };
-            let response = match at_leader {
-                Some(response) => response,
-                None => self.core.attempt_nth(nth, attempt_timeout, &send).await,
-            };
-            let last: ApiError = match response {
-                Ok(response) => {
+            });
+            let call = call.without_timeout_header().tracked_by(&indefinite);
+            let mut backoff = Backoff::new(&self.core.config);
+            let mut nth = 0;
+            loop {
+                // A node that hangs must leave time for another one.
+                let share = self.core.config.attempt_timeout.max(timeout / 2);
+                let attempt_timeout = if left() <= share {
+                    left() + RESPONSE_GRACE
+                } else {
+                    share
+                };
+                let at_leader = if nth == 0 {
                     self.core
-                        .learn_leader(destination, response.leader_address.clone());
-                    self.core.metadata.keep_fresh();
-                    return ServiceReply::from_wire(response);
+                        .attempt_at_leader(&destination, attempt_timeout, call.clone())
+                        .await
+                } else {
+                    None
+                };
+                let response = match at_leader {
+                    Some(response) => response,
+                    None => {
+                        self.core
+                            .attempt_nth(nth, attempt_timeout, call.clone())
+                            .await
+                    }
+                };
+                let last: ApiError = match response {
+                    Ok(response) => {
+                        self.core
+                            .learn_leader(destination, response.leader_address.clone());
+                        self.core.metadata.keep_fresh();
+                        return ServiceReply::from_wire(response);
+                    }
+                    Err(error) => error,
+                };
+                if !last.code.is_retryable()
+                    || last.code == ErrorCode::Timeout && left() < Duration::from_millis(2)
+                {
+                    return Err(indefinite.resolve(last.into()));
                 }
-                Err(error) => error,
-            };
-            if !last.code.is_retryable()
-                || last.code == ErrorCode::Timeout && left() < Duration::from_millis(2)
-            {
-                return Err(indefinite.resolve(last.into()));
+                nth += 1;
+                if !backoff.pause_until(began + timeout).await {
+                    return Err(indefinite.resolve(ClientError::GaveUp {
+                        waited: began.elapsed(),
+                        definite: true,
+                        last,
+                    }));
+                }
             }
-            nth += 1;
-            if !backoff.pause_until(began + timeout).await {
-                return Err(indefinite.resolve(ClientError::GaveUp {
-                    waited: began.elapsed(),
-                    definite: true,
-                    last,
-                }));
-            }
-        }
+        })
     }
 }
 
@@ -205,10 +206,6 @@ fn in_parts(messages: impl IntoIterator<Item = ServiceMessage>) -> Vec<Vec<v1::S
         room = room.saturating_sub(bytes);
     }
     parts
-}
-
-pub(super) fn messages_client(channel: NodeChannel) -> ServiceMessagesClient<NodeChannel> {
-    ServiceMessagesClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }
 
 #[cfg(test)]

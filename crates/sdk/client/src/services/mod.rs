@@ -10,9 +10,7 @@ mod registration;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::limits::SERVICE_LIST_BYTES_MAX;
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_types::ServiceType;
 
 pub use description::{
@@ -25,8 +23,8 @@ pub use message::{Recipient, ServiceError, ServiceMessage, ServiceReply};
 pub use messages::ServiceMessages;
 pub use registration::Registration;
 
-use crate::core::{Core, Repeat, within};
-use crate::{ClientError, NodeChannel};
+use crate::ClientError;
+use crate::core::{Call, Core, Repeat};
 
 /// Nodes look for changes at this interval, so they cannot wait for a shorter time.
 const WAIT_MIN: Duration = Duration::from_millis(200);
@@ -96,11 +94,7 @@ impl ServiceRegistry {
                 .max(1),
             error: error.map(str::to_owned),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { services_client(channel).register_instance(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         Ok(Duration::from_millis(response.lease_ms.into()))
     }
 
@@ -110,19 +104,18 @@ impl ServiceRegistry {
         lease: &InstanceLease,
         error: Option<&str>,
     ) -> Result<(), ClientError> {
-        let send = |channel, timeout| renew(channel, timeout, lease, error);
-        self.core.call(Repeat::Always, send).await.map(drop)
+        self.core
+            .call(Repeat::Always, renewal(lease, error))
+            .await
+            .map(drop)
     }
 
     /// Removes an instance at once. It is not an error if its lease has already ended, unless another registration has its id:
     /// that fails with `INSTANCE_EXISTS`.
     pub async fn release_lease(&self, lease: &InstanceLease) -> Result<(), ClientError> {
-        let send = |channel, timeout| {
-            let lease = Some(lease.to_message());
-            let request = within(timeout, v1::DeregisterInstanceRequest { lease });
-            async move { services_client(channel).deregister_instance(request).await }
-        };
-        self.core.call(Repeat::Always, send).await.map(drop)
+        let lease = Some(lease.to_message());
+        let request = v1::DeregisterInstanceRequest { lease };
+        self.core.call(Repeat::Always, request).await.map(drop)
     }
 
     /// A service with its instances in a range of versions, such as `^1.4`. An empty range means all.
@@ -131,18 +124,11 @@ impl ServiceRegistry {
         service: &ServiceType,
         version_range: &str,
     ) -> Result<ServiceDescription, ClientError> {
-        let send = |channel, timeout| {
-            let request = v1::GetServiceRequest {
-                r#type: service.to_string(),
-                version_range: version_range.to_owned(),
-            };
-            async move {
-                services_client(channel)
-                    .get_service(within(timeout, request))
-                    .await
-            }
+        let request = v1::GetServiceRequest {
+            r#type: service.to_string(),
+            version_range: version_range.to_owned(),
         };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         ServiceDescription::read(
             response
                 .service
@@ -165,8 +151,8 @@ impl ServiceRegistry {
         let until = crate::deadline::after(tokio::time::Instant::now(), wait);
         loop {
             let left = || until.saturating_duration_since(tokio::time::Instant::now());
-            let send = |channel, timeout: Duration| {
-                let request = v1::ListServicesRequest {
+            let call = Call::per_attempt(|timeout| {
+                v1::ListServicesRequest {
                     r#type: query
                         .service
                         .as_ref()
@@ -177,14 +163,9 @@ impl ServiceRegistry {
                     // Leaves time for the response.
                     max_wait_ms: u32::try_from(left().min(timeout / 2).as_millis())
                         .unwrap_or(u32::MAX),
-                };
-                async move {
-                    services_client(channel)
-                        .list_services(within(timeout, request))
-                        .await
                 }
-            };
-            let response = self.core.call(Repeat::Always, send).await?;
+            });
+            let response = self.core.call(Repeat::Always, call).await?;
             if response.etag != known_etag || left() < WAIT_MIN {
                 return ServiceList::read(response);
             }
@@ -206,17 +187,11 @@ impl ServiceRegistry {
         service: &ServiceType,
         delete_messages: bool,
     ) -> Result<(), ClientError> {
-        let send = |channel, timeout| {
-            let request = within(
-                timeout,
-                v1::DeleteServiceRequest {
-                    r#type: service.to_string(),
-                    delete_messages,
-                },
-            );
-            async move { services_client(channel).delete_service(request).await }
+        let request = v1::DeleteServiceRequest {
+            r#type: service.to_string(),
+            delete_messages,
         };
-        self.core.call(Repeat::IfDefinite, send).await.map(drop)
+        self.core.call(Repeat::IfDefinite, request).await.map(drop)
     }
 }
 
@@ -226,21 +201,9 @@ impl std::fmt::Debug for ServiceRegistry {
     }
 }
 
-async fn renew(
-    channel: NodeChannel,
-    timeout: Duration,
-    lease: &InstanceLease,
-    error: Option<&str>,
-) -> Result<tonic::Response<v1::RenewInstanceResponse>, tonic::Status> {
-    let request = v1::RenewInstanceRequest {
+fn renewal(lease: &InstanceLease, error: Option<&str>) -> v1::RenewInstanceRequest {
+    v1::RenewInstanceRequest {
         lease: Some(lease.to_message()),
         error: error.map(str::to_owned),
-    };
-    services_client(channel)
-        .renew_instance(within(timeout, request))
-        .await
-}
-
-fn services_client(channel: NodeChannel) -> ServicesClient<NodeChannel> {
-    ServicesClient::new(channel).max_decoding_message_size(SERVICE_LIST_BYTES_MAX)
+    }
 }

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, warn};
 
-use super::{InstanceLease, NewInstance, ServiceRegistry, renew};
+use super::{InstanceLease, NewInstance, ServiceRegistry, renewal};
 use crate::ClientError;
 use crate::backoff::Backoff;
 
@@ -122,10 +122,10 @@ impl Renewal {
     async fn renew(&mut self) -> Result<(), ClientError> {
         let error = self.error.borrow_and_update().clone();
         let (core, lease) = (&self.registry.core, &self.instance.lease);
-        let send = |channel, timeout| renew(channel, timeout, lease, error.as_deref());
+        let request = renewal(lease, error.as_deref());
         // Leaves time for a third attempt after two nodes that do not respond.
         let timeout = (self.duration / 5).min(core.config.attempt_timeout);
-        match core.attempt_nth(self.failures, timeout, &send).await {
+        match core.attempt_nth(self.failures, timeout, request).await {
             Err(ended) if ended.code == ErrorCode::UnknownInstance => {
                 warn!(service = %lease.service, instance = %lease.id, "the lease of an instance has ended: it registers again");
                 let registered = self

@@ -1,21 +1,20 @@
 //! The records of an open transaction that are not sent yet.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_batch::limits::BATCH_RECORDS_MAX;
 use flotilla_batch::{BatchBuilder, BatchProducer, Compression};
 use flotilla_protocol::limits::PACKED_BATCH_BYTES_MAX;
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_types::limits::PRODUCE_TIMEOUT_MS_MAX;
 use flotilla_types::{PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicName};
+use futures::future::BoxFuture;
 use futures::future::try_join_all;
 
 use super::RESPONSE_TIMEOUT;
-use crate::core::{Core, within};
+use crate::core::{Call, Core};
 use crate::{ClientError, PartitionName, ProducerRecord, Publication};
 
 /// Above this size, the records of all partitions are sent, in bytes.
@@ -68,51 +67,50 @@ impl Batches {
     }
 
     /// Sends all records, and waits until they are stored. After an error, the transaction is incomplete.
-    pub(super) async fn flush(
-        &mut self,
-        core: &Core,
-        id: &str,
+    pub(super) fn flush<'a>(
+        &'a mut self,
+        core: &'a Core,
+        id: &'a str,
         producer: v1::TransactionalProducer,
-    ) -> Result<(), ClientError> {
-        let epoch = u16::try_from(producer.epoch).map_err(|_| ClientError::missing("an epoch"))?;
-        self.unsent_bytes = 0;
-        while !self.unsent.is_empty() {
-            let mut sends = Vec::new();
-            while sends.len() < BATCHES_IN_FLIGHT_MAX {
-                let Some((name, builder)) = self.unsent.pop_first() else {
-                    break;
-                };
-                let next = self.next_sequences.get(&name).copied();
-                let base_sequence = next.unwrap_or_else(|| Sequence::new(0));
-                let next = base_sequence.advance(builder.record_count());
-                self.next_sequences.insert(name.clone(), next);
-                let batch = builder.build_transactional(BatchProducer {
-                    id: ProducerId::new(producer.id),
-                    epoch: ProducerEpoch::new(epoch),
-                    base_sequence,
-                })?;
-                sends.push(Box::pin(send(core, id, name, batch.into_bytes())));
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            let epoch =
+                u16::try_from(producer.epoch).map_err(|_| ClientError::missing("an epoch"))?;
+            self.unsent_bytes = 0;
+            while !self.unsent.is_empty() {
+                let mut sends = Vec::new();
+                while sends.len() < BATCHES_IN_FLIGHT_MAX {
+                    let Some((name, builder)) = self.unsent.pop_first() else {
+                        break;
+                    };
+                    let next = self.next_sequences.get(&name).copied();
+                    let base_sequence = next.unwrap_or_else(|| Sequence::new(0));
+                    let next = base_sequence.advance(builder.record_count());
+                    self.next_sequences.insert(name.clone(), next);
+                    let batch = builder.build_transactional(BatchProducer {
+                        id: ProducerId::new(producer.id),
+                        epoch: ProducerEpoch::new(epoch),
+                        base_sequence,
+                    })?;
+                    sends.push(Box::pin(send(core, id, name, batch.into_bytes())));
+                }
+                try_join_all(sends).await?;
             }
-            try_join_all(sends).await?;
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 
 async fn send(core: &Core, id: &str, name: PartitionName, batch: Bytes) -> Result<(), ClientError> {
-    let call = |channel, timeout: Duration| {
-        let request = v1::ProduceRequest {
-            topic: name.topic.to_string(),
-            partition: Some(name.partition.get()),
-            timeout_ms: timeout.as_millis().clamp(1, PRODUCE_TIMEOUT_MS_MAX.into()) as u32,
-            transactional_id: Some(id.to_owned()),
-            joins_transaction: true,
-            payload: Some(Payload::Batch(batch.clone())),
-            ..v1::ProduceRequest::default()
-        };
-        let request = within(timeout, request);
-        async move { ProduceClient::new(channel).produce(request).await }
-    };
+    let call = Call::per_attempt(|timeout| v1::ProduceRequest {
+        topic: name.topic.to_string(),
+        partition: Some(name.partition.get()),
+        timeout_ms: timeout.as_millis().clamp(1, PRODUCE_TIMEOUT_MS_MAX.into()) as u32,
+        transactional_id: Some(id.to_owned()),
+        joins_transaction: true,
+        payload: Some(Payload::Batch(batch.clone())),
+        ..v1::ProduceRequest::default()
+    });
     core.call_slow(RESPONSE_TIMEOUT, call).await?;
     Ok(())
 }

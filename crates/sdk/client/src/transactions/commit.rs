@@ -2,9 +2,10 @@
 
 use flotilla_protocol::v1;
 use flotilla_types::{Offset, PartitionIndex};
+use futures::future::BoxFuture;
 
-use super::{RESPONSE_TIMEOUT, transactions_client};
-use crate::core::{Core, within};
+use super::RESPONSE_TIMEOUT;
+use crate::core::{Call, Core};
 use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{ClientError, GroupOffsets, ProducerRecord, Publication, Published};
 
@@ -52,37 +53,35 @@ impl Transaction {
     }
 }
 
-pub(crate) async fn commit(
+pub(crate) fn commit(
     core: &Core,
     transaction: Transaction,
-) -> Result<Committed, ClientError> {
-    core.config.check_credentials()?;
-    let records = transaction.records.into_iter();
-    let records = records.map(|record| v1::AddressedRecord {
-        topic: record.topic.to_string(),
-        partition: record.partition.map(PartitionIndex::get),
-        record: Some(Publication::new(record).into_message()),
-    });
-    let request = v1::CommitRequest {
-        transactional_id: transaction.id,
-        records: records.collect(),
-        offsets: transaction.offsets.map(GroupOffsets::into_message),
-    };
-    let indefinite = IndefiniteAttempts::default();
-    let send = |channel, timeout| {
-        let request = within(timeout, request.clone());
-        let attempt = async move { transactions_client(channel).commit(request).await };
-        indefinite.clone().attempt(attempt)
-    };
-    let response = Box::pin(core.call_slow(RESPONSE_TIMEOUT, send)).await;
-    let response = response.map_err(|error| indefinite.resolve(error))?;
-    let records = response.records.iter().map(|record| Published {
-        partition: PartitionIndex::new(record.partition),
-        offset: Offset::new(record.offset),
-        duplicate: false,
-    });
-    Ok(Committed {
-        duplicate: response.duplicate,
-        records: records.collect(),
+) -> BoxFuture<'_, Result<Committed, ClientError>> {
+    Box::pin(async move {
+        core.config.check_credentials()?;
+        let records = transaction.records.into_iter();
+        let records = records.map(|record| v1::AddressedRecord {
+            topic: record.topic.to_string(),
+            partition: record.partition.map(PartitionIndex::get),
+            record: Some(Publication::new(record).into_message()),
+        });
+        let request = v1::CommitRequest {
+            transactional_id: transaction.id,
+            records: records.collect(),
+            offsets: transaction.offsets.map(GroupOffsets::into_message),
+        };
+        let indefinite = IndefiniteAttempts::default();
+        let call = Call::new(&request).tracked_by(&indefinite);
+        let response = core.call_slow(RESPONSE_TIMEOUT, call).await;
+        let response = response.map_err(|error| indefinite.resolve(error))?;
+        let records = response.records.iter().map(|record| Published {
+            partition: PartitionIndex::new(record.partition),
+            offset: Offset::new(record.offset),
+            duplicate: false,
+        });
+        Ok(Committed {
+            duplicate: response.duplicate,
+            records: records.collect(),
+        })
     })
 }

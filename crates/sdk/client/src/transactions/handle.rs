@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::v1;
+use futures::future::BoxFuture;
 
+use super::RESPONSE_TIMEOUT;
 use super::batches::Batches;
-use super::{RESPONSE_TIMEOUT, transactions_client};
-use crate::core::{Core, within};
+use crate::core::{Call, Core};
 use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::publish::choose_partition;
 use crate::{ClientError, GroupOffsets, PartitionName, ProducerRecord, Publication};
@@ -81,7 +82,7 @@ impl Transactions {
     /// Begins a transaction. Its timeout starts when its first records or offsets are sent.
     pub async fn begin(&mut self) -> Result<(), ClientError> {
         let producer = match self.phase {
-            Phase::Uninitialized => Box::pin(self.initialize()).await?,
+            Phase::Uninitialized => self.initialize().await?,
             Phase::Idle(producer) => producer,
             _ => return Err(self.out_of_turn()),
         };
@@ -92,21 +93,27 @@ impl Transactions {
 
     /// Adds a record. Records are collected into batches, so a later call may report that this one is refused.
     pub async fn send(&mut self, record: ProducerRecord) -> Result<(), ClientError> {
-        let producer = self.begin_step()?;
-        let publication = Publication::new(record);
-        let record = &publication.record;
-        let mut partition = Box::pin(choose_partition(&self.core, &publication)).await?;
-        if record.partition.is_none() && record.key.is_none() {
-            partition = self.batches.place_keyless(&record.topic, partition);
-        }
-        let name = PartitionName::new(record.topic.clone(), partition);
-        if !self.batches.has_room(&name, &publication) {
-            self.batches.flush(&self.core, &self.id, producer).await?;
-        }
-        let now = (self.core.config.clock)();
-        self.batches.push(name, record, now)?;
-        self.phase = Phase::Open(producer);
-        Ok(())
+        self.send_boxed(record).await
+    }
+
+    fn send_boxed(&mut self, record: ProducerRecord) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let producer = self.begin_step()?;
+            let publication = Publication::new(record);
+            let record = &publication.record;
+            let mut partition = choose_partition(&self.core, &publication).await?;
+            if record.partition.is_none() && record.key.is_none() {
+                partition = self.batches.place_keyless(&record.topic, partition);
+            }
+            let name = PartitionName::new(record.topic.clone(), partition);
+            if !self.batches.has_room(&name, &publication) {
+                self.batches.flush(&self.core, &self.id, producer).await?;
+            }
+            let now = (self.core.config.clock)();
+            self.batches.push(name, record, now)?;
+            self.phase = Phase::Open(producer);
+            Ok(())
+        })
     }
 
     /// Sends the records that were added, and waits until they are stored. They remain uncommitted.
@@ -133,11 +140,7 @@ impl Transactions {
             producer: Some(producer),
             offsets: Some(offsets),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { transactions_client(channel).add_offsets(request).await }
-        };
-        Box::pin(self.core.call_slow(RESPONSE_TIMEOUT, send)).await?;
+        self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
         self.phase = Phase::Open(producer);
         Ok(())
     }
@@ -157,7 +160,7 @@ impl Transactions {
             _ => return Err(self.out_of_turn()),
         };
         self.phase = Phase::Committing(producer);
-        let ended = Box::pin(self.end(producer, true)).await;
+        let ended = self.end(producer, true).await;
         match ended {
             Ok(next) => {
                 self.phase = Phase::Idle(next);
@@ -189,7 +192,7 @@ impl Transactions {
             }
             Phase::Committing(producer) => producer,
         };
-        let next = Box::pin(self.end(producer, false)).await?;
+        let next = self.end(producer, false).await?;
         self.phase = Phase::Idle(next);
         Ok(())
     }
@@ -203,45 +206,40 @@ impl Transactions {
         Ok(producer)
     }
 
-    async fn initialize(&self) -> Result<v1::TransactionalProducer, ClientError> {
-        self.core.config.check_credentials()?;
-        let timeout_ms = u32::try_from(self.timeout.as_millis()).unwrap_or(u32::MAX);
-        let request = v1::InitProducerRequest {
-            transactional_id: self.id.clone(),
-            timeout_ms: timeout_ms.max(1),
-        };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { transactions_client(channel).init_producer(request).await }
-        };
-        let response = self.core.call_slow(RESPONSE_TIMEOUT, send).await?;
-        let producer = response.producer;
-        producer.ok_or_else(|| ClientError::missing("a producer"))
+    fn initialize(&self) -> BoxFuture<'_, Result<v1::TransactionalProducer, ClientError>> {
+        Box::pin(async move {
+            self.core.config.check_credentials()?;
+            let timeout_ms = u32::try_from(self.timeout.as_millis()).unwrap_or(u32::MAX);
+            let request = v1::InitProducerRequest {
+                transactional_id: self.id.clone(),
+                timeout_ms: timeout_ms.max(1),
+            };
+            let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+            let producer = response.producer;
+            producer.ok_or_else(|| ClientError::missing("a producer"))
+        })
     }
 
     /// Returns the producer of the next transaction.
-    async fn end(
+    fn end(
         &self,
         producer: v1::TransactionalProducer,
         commits: bool,
-    ) -> Result<v1::TransactionalProducer, ClientError> {
-        let request = v1::EndTransactionRequest {
-            transactional_id: self.id.clone(),
-            producer: Some(producer),
-            commits,
-        };
-        let indefinite = IndefiniteAttempts::default();
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            let attempt =
-                async move { transactions_client(channel).end_transaction(request).await };
-            indefinite.clone().attempt(attempt)
-        };
-        let response = self.core.call_slow(RESPONSE_TIMEOUT, send).await;
-        let next = response
-            .map_err(|error| indefinite.resolve(error))?
-            .producer;
-        next.ok_or_else(|| ClientError::missing("a producer"))
+    ) -> BoxFuture<'_, Result<v1::TransactionalProducer, ClientError>> {
+        Box::pin(async move {
+            let request = v1::EndTransactionRequest {
+                transactional_id: self.id.clone(),
+                producer: Some(producer),
+                commits,
+            };
+            let indefinite = IndefiniteAttempts::default();
+            let call = Call::new(&request).tracked_by(&indefinite);
+            let response = self.core.call_slow(RESPONSE_TIMEOUT, call).await;
+            let next = response
+                .map_err(|error| indefinite.resolve(error))?
+                .producer;
+            next.ok_or_else(|| ClientError::missing("a producer"))
+        })
     }
 
     fn out_of_turn(&self) -> ClientError {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flotilla_archive::{
     ArchiveStore, ArchivedBatch, Point, SavedPartition, SavedTopic, extents, read_extent,
 };
-use flotilla_client::backups::{
+use flotilla_client::internal::backups::{
     Backups, BeginRestoreResponse, IMAGE_PART_BYTES_MAX, ImagePart, LoadCoordinatorRequest,
     LoadPartitionRequest, PartitionCut,
 };
@@ -128,7 +128,7 @@ impl Loader<'_, '_> {
         let operation = format!("restore partition {}/{}", topic.name, request.partition);
         target
             .backups
-            .load_partition(request)
+            .call(request)
             .await
             .map(drop)
             .map_err(CommandError::cluster(operation))
@@ -153,7 +153,7 @@ impl Target<'_> {
                     part: Some(part),
                 };
                 self.backups
-                    .load_coordinator(&request)
+                    .call(&request)
                     .await
                     .map_err(CommandError::cluster("restore the groups"))?;
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_archive::{ArchiveLocation, ArchiveStore, Point, find_absent, read_blob};
-use flotilla_client::backups::{
+use flotilla_client::internal::backups::{
     Backups, BeginRestoreRequest, CancelRestoreRequest, FinishRestoreRequest, LoadMetadataRequest,
     RestoreScope, RestoredTopic,
 };
@@ -35,7 +35,7 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
     let Some(source) = args.from.as_ref().or(args.directory.as_ref()) else {
         let backups = Backups::new(&context.global.admin().await?);
         backups
-            .cancel_restore(&CancelRestoreRequest { restore_id: None })
+            .call(&CancelRestoreRequest { restore_id: None })
             .await
             .map_err(CommandError::cluster("cancel the restore"))?;
         context.output.note("no restore is unfinished now");
@@ -103,7 +103,7 @@ async fn restore(
         if let Err(error) = restore.load(&backups, &metadata, &mut progress).await {
             // If this fails too, the cluster reports the unfinished restore.
             let _ = backups
-                .cancel_restore(&CancelRestoreRequest {
+                .call(&CancelRestoreRequest {
                     restore_id: Some(restore.id),
                 })
                 .await;
@@ -165,7 +165,7 @@ impl Restore<'_> {
                 part: Some(part),
             };
             backups
-                .load_metadata(&request)
+                .call(&request)
                 .await
                 .map_err(CommandError::cluster("begin the restore"))?;
         }
@@ -188,7 +188,7 @@ impl Restore<'_> {
         .await?;
         target.load_coordinators(self.point).await?;
         let finished = backups
-            .finish_restore(&FinishRestoreRequest {
+            .call(&FinishRestoreRequest {
                 restore_id: self.id,
             })
             .await;
@@ -212,7 +212,7 @@ impl Restore<'_> {
         loop {
             self.topics
                 .retain(|topic| scope == RestoreScope::Cluster || !topic.saved.is_internal);
-            match backups.begin_restore(&self.request(scope)).await {
+            match backups.call(&self.request(scope)).await {
                 Ok(begun) => {
                     return Ok(Target {
                         backups,

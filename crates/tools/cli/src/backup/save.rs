@@ -9,7 +9,7 @@ use flotilla_archive::{
     ArchiveLocation, ArchiveStore, Point, Round, Source, Writer, WriterConfig, find_absent, points,
     sweep,
 };
-use flotilla_client::backups::{
+use flotilla_client::internal::backups::{
     Backups, Cut, ReadStoredRequest, ReadStoredResponse, TakeCutRequest,
 };
 use flotilla_client::{Admin, ClientError, ErrorCode};
@@ -49,10 +49,7 @@ pub(crate) async fn run(args: BackupArgs, context: Context<'_>) -> Result<Exit, 
         return format_1::save(directory, &args, context).await;
     }
     let admin = context.global.admin().await?;
-    match (
-        Backups::new(&admin).take_cut(&TakeCutRequest {}).await,
-        empty,
-    ) {
+    match (Backups::new(&admin).call(&TakeCutRequest {}).await, empty) {
         (Ok(cut), _) => Box::pin(save(&args, &location, &admin, cut, context)).await,
         (Err(error), Some(directory)) if args.format.is_none() && needs_format_1(&error) => {
             context.output.note(format_args!(
@@ -130,7 +127,7 @@ async fn save(
         sleep(RETRY_DELAY).await;
         cut = cluster
             .backups
-            .take_cut(&TakeCutRequest {})
+            .call(&TakeCutRequest {})
             .await
             .map_err(CommandError::cluster("read the cluster"))?;
         select(&mut cut, args)?;
@@ -248,7 +245,7 @@ impl Source for Cluster<'_> {
         Box::pin(async move {
             let read = self
                 .backups
-                .read_stored(&request)
+                .call(&request)
                 .await
                 .map_err(|error| ErrorChain(&error).to_string())?;
             if let (Ok(mut progress), Some(name)) =

@@ -144,7 +144,8 @@ pub(super) mod tests {
     use super::*;
 
     pub(in crate::cluster) fn status_of(cluster: &ClusterDescription, lag_max: u64) -> Status<'_> {
-        Status::of(cluster, Replication::by_entries(cluster), Some(lag_max))
+        let replication = flotilla_client::internal::replication_by_entries(cluster);
+        Status::of(cluster, replication, Some(lag_max))
     }
 
     /// Three nodes, of which `dead` do not respond; `orders` with partitions of three replicas each.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_api_json::GroupLine;
-use flotilla_client::group_names::unescape;
+use flotilla_client::internal::group_names::unescape;
 use flotilla_client::{
     GroupDescription, GroupId, GroupMember, GroupSummary, HeldPartition, PartitionLag, Subscription,
 };

@@ -8,6 +8,7 @@ mod secrets;
 use flotilla_client::admin::{
     AccessQuestion, ConnectorDescription, ConnectorDetails, Owned, WorkOwner,
 };
+use flotilla_client::internal::{OwnerRights, owner_rights};
 use flotilla_client::{Admin, Client, TopicName};
 use flotilla_types::internal_names;
 
@@ -21,27 +22,27 @@ pub(crate) type OwnedConnector = Owned<ConnectorDescription, ConnectorDetails>;
 pub(crate) struct TopicAccess {
     /// Client with the identity of the node.
     client: Client,
-    owner: WorkOwner,
+    rights: OwnerRights,
 }
 
 impl TopicAccess {
-    pub(crate) fn new(client: Client, owner: WorkOwner) -> Self {
-        Self { client, owner }
+    pub(crate) fn new(client: Client, owner: &WorkOwner) -> Self {
+        let rights = owner_rights(owner).clone();
+        Self { client, rights }
     }
 
     /// For dead letters, which the connectors of earlier releases write with the rights of the node.
     pub(crate) fn for_dead_letters(&self) -> Self {
         let mut access = self.clone();
-        access
-            .owner
-            .principal
-            .take_if(|_| !self.owner.is_restricted);
+        if !self.rights.is_restricted {
+            access.rights.principal = None;
+        }
         access
     }
 
     /// Describes and creates topics with the rights of the owner.
     pub(crate) fn admin(&self) -> Admin {
-        match &self.owner.principal {
+        match &self.rights.principal {
             Some(principal) => self.client.on_behalf_of(principal.clone()).admin(),
             None => self.client.admin(),
         }
@@ -83,7 +84,7 @@ impl TopicAccess {
         action: &str,
         topic: &TopicName,
     ) -> Result<Option<String>, CaptureError> {
-        let Some(owner) = &self.owner.principal else {
+        let Some(owner) = &self.rights.principal else {
             return Ok(None);
         };
         let claims = owner.claims();

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_client::admin::WorkOwner;
+use flotilla_client::internal::owner_rights;
 use flotilla_secrets::{
     file_secret_name, find_secret_file, read_secret_file, read_secret_variable,
     variable_secret_name,
@@ -63,7 +64,7 @@ impl Secrets {
         connector: &OwnedConnector,
         path: &str,
     ) -> Result<PathBuf, String> {
-        if connector.owner.is_restricted {
+        if owner_rights(&connector.owner).is_restricted {
             // This also refuses links that leave the directory.
             let name = file_secret_name(path, &self.directory);
             self.read(connector, name.as_deref(), || {
@@ -85,7 +86,8 @@ impl Secrets {
             used.properties.clone_from(&connector.work.properties);
             used.values.clear();
         }
-        if owner.is_restricted && !name.is_some_and(|name| owner.secrets.contains(name)) {
+        let rights = owner_rights(owner);
+        if rights.is_restricted && !name.is_some_and(|name| rights.secrets.contains(name)) {
             let known = name
                 .filter(|_| owner.refusal.is_some())
                 .and_then(|name| used.values.get(name));

@@ -93,7 +93,7 @@ impl Capture {
             options.delivered,
             forgets_new_tables,
         );
-        let access = TopicAccess::new(context.client.clone(), owner.clone());
+        let access = TopicAccess::new(context.client.clone(), &owner);
         let dead_letters = DeadLetters::new(&context.client, &access, &settings.on_error);
         let dead_letters = Arc::new(dead_letters.map_err(CaptureError::Permanent)?);
         let slot = slot_of(&connector, progress.current());

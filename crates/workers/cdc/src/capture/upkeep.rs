@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use flotilla_client::admin::{ConnectorDescription, ConnectorRequest, WorkOwner};
+use flotilla_client::internal::owner_rights;
 use flotilla_postgres::VisibleTransactions;
 use tokio::time::Instant;
 
@@ -98,7 +99,8 @@ impl Capture {
     pub(super) async fn on_configured(&mut self) -> Result<bool, CaptureError> {
         let new = self.config.borrow_and_update().clone();
         let restarts = needs_restart(&self.connector, &self.owner, &new);
-        let has_other_rules = new.owner.access_version != self.owner.access_version;
+        let has_other_rules =
+            owner_rights(&new.owner).access_version != owner_rights(&self.owner).access_version;
         (self.connector, self.owner) = (new.work, new.owner);
         if !restarts {
             if has_other_rules {
@@ -199,11 +201,13 @@ pub(crate) fn needs_restart(
     owner: &WorkOwner,
     new: &OwnedConnector,
 ) -> bool {
+    let rights = owner_rights(owner);
+    let new_rights = owner_rights(&new.owner);
     new.work.properties != earlier.properties
         || asks_for_restart(&new.work)
         || new.owner.refusal.is_some()
-        || (&new.owner.principal, new.owner.is_restricted)
-            != (&owner.principal, owner.is_restricted)
+        || new_rights.principal != rights.principal
+        || new_rights.is_restricted != rights.is_restricted
 }
 
 /// Whether the connector is paused, or has a request to start again.

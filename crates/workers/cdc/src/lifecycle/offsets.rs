@@ -1,6 +1,7 @@
 //! Replies to questions about the offset of a paused connector.
 
 use flotilla_client::admin::ConnectorOffset;
+use flotilla_client::internal::read_connector_offset;
 use flotilla_protocol::{OffsetQuestion, OffsetReply};
 use tokio::sync::watch;
 
@@ -22,7 +23,7 @@ pub(crate) async fn reply(
         return OffsetReply::Failed(reason.to_owned());
     }
     let connector = config.borrow().clone();
-    let reply = match question.proposal.map(ConnectorOffset::from_message) {
+    let reply = match question.proposal.map(read_connector_offset) {
         Some(offset) => check(&connector, &offset, context, report).await,
         None => position(&connector, context, report).await,
     };

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::ClientError;
+use flotilla_client::internal::compute_share;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -113,7 +114,7 @@ impl Delivery {
             throttle: Throttle::restore(config.max_in_flight, outage_after, ledger, now),
             address: AddressCheck::default(),
             backlog: Backlog::new(progress),
-            filtering: Filtering::new(context.client.compute_share()),
+            filtering: Filtering::new(compute_share(&context.client)),
             attempts: Attempts::new(shared(), recorder.clone()),
             dead_letters: DeadLetters::new(shared(), recorder),
             expiry: Expiry::new(shared()),

@@ -6,6 +6,7 @@ mod marks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use flotilla_client::internal::compute_share;
 use flotilla_client::{ClientError, FetchedRecords, Offset, PartitionIndex};
 use flotilla_compute::Share;
 use flotilla_filter::Filter;
@@ -90,7 +91,7 @@ impl Expiry {
                 let fetched = fetch_again(&client, topic, source.partition, start).await;
                 let unselected = match (&filter, &fetched) {
                     (Some(filter), Ok(fetched)) => {
-                        unselected(&client.compute_share(), filter, fetched, end).await
+                        unselected(&compute_share(&client), filter, fetched, end).await
                     }
                     _ => BTreeSet::new(),
                 };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use std::time::Duration;
 
+use flotilla_client::internal::assign_in;
 use flotilla_client::{
     ClientError, Consumer, ConsumerConfig, ConsumerRecord, Offset, OffsetSpec, OutOfRange, TopicId,
     TopicName,
@@ -81,7 +82,7 @@ impl Reader {
             let (topic, consumer) = self.of(source.origin);
             let (partition, start) = (source.partition, OffsetSpec::Offset(next));
             match id {
-                Some(id) => consumer.assign_in((topic, id), partition, start),
+                Some(id) => assign_in(consumer, (topic, id), partition, start),
                 None => consumer.assign(topic, partition, start),
             }
         }

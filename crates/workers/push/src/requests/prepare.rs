@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::admin::RedriveOptions;
+use flotilla_client::internal::compute_share;
 use flotilla_client::{
     Client, ClientError, ConsumerRecord, ErrorCode, Offset, OffsetSpec, PartitionIndex, Timestamp,
     TopicId, TopicName,
@@ -46,7 +47,7 @@ impl Topics {
     pub(crate) fn of(context: &Context) -> Self {
         Self {
             client: context.node_client.clone(),
-            share: context.client.compute_share(),
+            share: compute_share(&context.client),
             source: context.topic.clone(),
             dead_letters: context.dead_letters.clone(),
         }

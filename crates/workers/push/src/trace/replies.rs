@@ -6,6 +6,7 @@ use bytes::Bytes;
 use flotilla_client::admin::{
     AttemptOutcome, DeliveryState, DeliveryStepKind, DeliveryTrace, MessagePosition,
 };
+use flotilla_client::internal::{compute_share, trace_reply};
 use flotilla_client::{
     Client, ClientError, ConsumerRecord, FetchOptions, JobOwnership, OffsetSpec,
 };
@@ -90,7 +91,7 @@ impl Replies {
             expired_before: history.expired_before,
             unrecorded_steps: history.lost,
         };
-        Ok(trace.to_reply(filtered.flatten()))
+        Ok(trace_reply(&trace, filtered.flatten()))
     }
 
     async fn state(
@@ -130,7 +131,7 @@ impl Replies {
         message: &MessagePosition,
         filter: Option<Arc<Filter>>,
     ) -> Option<Option<String>> {
-        let (filter, share) = (filter?, self.client.compute_share());
+        let (filter, share) = (filter?, compute_share(&self.client));
         let record = self.fetch(message).await?;
         if selects(&share, &filter, &record).await != Ok(false) {
             return None;

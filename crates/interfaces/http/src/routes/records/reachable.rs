@@ -1,6 +1,7 @@
 //! The partitions that a read of a whole topic covers.
 
 use flotilla_client::admin::PartitionOffset;
+use flotilla_client::internal::note_stale_read;
 use flotilla_client::{Admin, ClientError, OffsetSpec, PartitionIndex, StaleReads, TopicName};
 
 /// Like [`Admin::list_offsets`]. If other partitions are read from copies, those without any reachable replica are left out,
@@ -21,7 +22,7 @@ pub(super) async fn list_offsets(
             return true;
         };
         missing.is_incomplete = true;
-        StaleReads::note(&missing);
+        note_stale_read(&missing);
         false
     });
     Ok(listed)

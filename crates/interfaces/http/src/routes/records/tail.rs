@@ -8,6 +8,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
+use flotilla_client::internal::poll_batch;
 use flotilla_client::{
     Client, ClientError, Consumer, ConsumerConfig, ConsumerRecord, ErrorCode, Offset, OffsetSpec,
     OutOfRange, PartitionIndex, StaleReads, TopicName,
@@ -213,13 +214,13 @@ impl Tail {
 
     async fn read_batch(&mut self) -> Result<(), Problem> {
         self.records = Default::default();
-        let mut records = self.consumer()?.poll_batch().await?;
+        let mut records = poll_batch(self.consumer()?).await?;
         let lease = match Room::for_records(&records, self.connection.as_ref()).await {
             Room::Granted(lease) => lease,
             Room::Queued(wait) => {
                 drop((records, self.consumer.take()));
                 let mut lease = wait.lease().await?;
-                records = self.consumer()?.poll_batch().await?;
+                records = poll_batch(self.consumer()?).await?;
                 lease.settle(bytes_of(&records));
                 Some(lease)
             }

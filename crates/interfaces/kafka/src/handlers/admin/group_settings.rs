@@ -1,7 +1,9 @@
 //! The settings of groups, for the requests that describe and alter settings.
 
-use flotilla_client::group_names::{name_of, stored_id};
-use flotilla_client::kafka_admin::{ConfigureGroupRequest, ListGroupSettingsRequest};
+use flotilla_client::internal::group_names::{name_of, stored_id};
+use flotilla_client::internal::kafka_admin::{
+    ConfigureGroupRequest, KafkaAdmin, ListGroupSettingsRequest,
+};
 use flotilla_client::{Client, ClientError, ErrorCode};
 
 use crate::codec::errors::KafkaError;
@@ -34,7 +36,7 @@ pub(in crate::handlers) async fn describe(
     let request = ListGroupSettingsRequest {
         group_id: Some(id_of(group)?),
     };
-    let listed = client.kafka_admin().list_group_settings(&request).await;
+    let listed = KafkaAdmin::new(client).read(&request).await;
     let group = listed.map_err(refused)?.groups.pop().unwrap_or_default();
     let settings = SETTINGS.into_iter().map(|(name, of_broker, default)| {
         let own = group.settings.get(name).copied();
@@ -87,18 +89,14 @@ pub(in crate::handlers) async fn change(
     client: &Client,
     request: &ConfigureGroupRequest,
 ) -> Result<(), ResponseError> {
-    let changed = client.kafka_admin().configure_group(request).await;
+    let changed = KafkaAdmin::new(client).change(request).await;
     changed.map(drop).map_err(refused)
 }
 
 /// The groups with settings of their own.
 pub(super) async fn configured_groups(client: &Client) -> Result<Vec<String>, ResponseError> {
     let request = ListGroupSettingsRequest { group_id: None };
-    let groups = client
-        .kafka_admin()
-        .list_group_settings(&request)
-        .await?
-        .groups;
+    let groups = KafkaAdmin::new(client).read(&request).await?.groups;
     Ok(groups
         .iter()
         .map(|group| name_of(&group.group_id, None))

@@ -12,6 +12,7 @@ mod users;
 use std::time::Duration;
 
 use flotilla_client::Client;
+use flotilla_client::internal::may;
 use tokio::time::Instant;
 
 use super::response_error::ResponseError;
@@ -47,7 +48,7 @@ pub(super) async fn handle(
 
 /// For a request that may need no call that checks this right.
 pub(super) async fn require_alter_cluster(client: &Client) -> Result<(), ResponseError> {
-    if client.admin().may("alter", "cluster").await? {
+    if may(&client.admin(), "alter", "cluster").await? {
         return Ok(());
     }
     let message = "the caller may not alter the cluster";

@@ -2,7 +2,7 @@
 
 use flotilla_client::Client;
 use flotilla_client::admin::{NodeDescription, PartitionLeader, ReplicaLag, ReplicatedGroup};
-use flotilla_client::kafka_admin::GetMetadataVersionRequest;
+use flotilla_client::internal::kafka_admin::{GetMetadataVersionRequest, KafkaAdmin};
 
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
@@ -65,10 +65,8 @@ pub(super) async fn describe(
 }
 
 async fn read(client: &Client) -> Result<Quorum, ResponseError> {
-    let (admin, internal) = (client.admin(), client.kafka_admin());
-    let version = internal
-        .get_metadata_version(&GetMetadataVersionRequest {})
-        .await;
+    let (admin, internal) = (client.admin(), KafkaAdmin::new(client));
+    let version = internal.read(&GetMetadataVersionRequest {}).await;
     let version = version.map_err(ResponseError::of_cluster)?.version;
     let cluster = admin.describe_cluster().await?;
     let replication = admin.describe_replication(&cluster).await?;

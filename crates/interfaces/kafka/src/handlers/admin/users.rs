@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_client::kafka_admin::{ChangePasswordRequest, ListScramUsersRequest, SaltedPassword};
+use flotilla_client::internal::kafka_admin::{
+    ChangePasswordRequest, KafkaAdmin, ListScramUsersRequest, SaltedPassword,
+};
 use flotilla_client::{Client, ErrorCode};
 use flotilla_identity::ScramMechanism;
 
@@ -74,9 +76,8 @@ pub(super) async fn alter(client: &Client, request: &mut Reader, response: &mut 
 
 /// `named` has one item for each time that the request names a user. No names mean all users.
 async fn find(client: &Client, named: Vec<(String, Vec<()>)>) -> Result<Described, ResponseError> {
-    let listed = client
-        .kafka_admin()
-        .list_scram_users(&ListScramUsersRequest {})
+    let listed = KafkaAdmin::new(client)
+        .read(&ListScramUsersRequest {})
         .await;
     let users = listed.map_err(ResponseError::of_cluster)?.users.into_iter();
     let users = users.map(|user| (user.name, user.iterations));
@@ -100,7 +101,7 @@ async fn change_one(
     deadline: Deadline,
 ) -> Result<(), ResponseError> {
     deadline.check()?;
-    let error = match client.kafka_admin().change_password(change).await {
+    let error = match KafkaAdmin::new(client).change(change).await {
         Ok(changed) if changed.is_missing => return Err(no_password()),
         Ok(_) => return Ok(()),
         Err(error) => error,

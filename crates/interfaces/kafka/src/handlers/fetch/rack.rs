@@ -1,6 +1,6 @@
 //! Sends consumers that name their rack to a replica in that zone (KIP-392).
 
-use flotilla_client::admin::NearReplicas;
+use flotilla_client::internal::{NearReplicas, find_near_replicas};
 use flotilla_client::{Client, PartitionName};
 
 use crate::handlers::Call;
@@ -15,7 +15,7 @@ pub(super) async fn sources(
     names: &[PartitionName],
 ) -> Vec<Source> {
     // If this fails, the client reads from here.
-    let found = client.admin().find_near_replicas(rack, names).await;
+    let found = find_near_replicas(&client.admin(), rack, names).await;
     let NearReplicas {
         mut nodes,
         mut cut_off,

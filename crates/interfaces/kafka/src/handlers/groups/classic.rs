@@ -1,7 +1,7 @@
 //! JoinGroup, SyncGroup, Heartbeat and LeaveGroup: the classic protocol.
 
 use flotilla_client::Client;
-use flotilla_client::group_names::{escape, name_if_shortened};
+use flotilla_client::internal::group_names::{escape, name_if_shortened};
 use flotilla_client::kafka_groups::{
     AssignmentProtocol, ClassicHeartbeatRequest, ClassicShare, JoinClassicRequest,
     JoinClassicResponse, KafkaLeaveRequest, MemberClaim, SyncClassicRequest, SyncClassicResponse,

@@ -1,6 +1,6 @@
 //! ConsumerGroupHeartbeat: the only request of the consumer protocol (KIP-848).
 
-use flotilla_client::group_names::{escape, name_if_shortened};
+use flotilla_client::internal::group_names::{escape, name_if_shortened};
 use flotilla_client::kafka_groups::consumer_heartbeat_request::{Owned, Topics};
 use flotilla_client::kafka_groups::{
     ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, KafkaLeaveRequest, MemberClaim,

@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use flotilla_client::Client;
-use flotilla_client::group_names::name_of;
+use flotilla_client::internal::group_names::name_of;
 use flotilla_client::kafka_groups::GroupSummary;
 use flotilla_types::partition_of_key;
 

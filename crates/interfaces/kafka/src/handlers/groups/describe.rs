@@ -1,6 +1,6 @@
 //! DescribeGroups, ConsumerGroupDescribe and DeleteGroups, for the groups of all protocols.
 
-use flotilla_client::group_names::{stored_id, unescape};
+use flotilla_client::internal::group_names::{stored_id, unescape};
 use flotilla_client::kafka_groups::{
     DescribeKafkaGroupRequest, KafkaGroup, KafkaGroupMember, TopicPartitions,
 };

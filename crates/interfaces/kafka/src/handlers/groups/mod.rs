@@ -7,7 +7,7 @@ pub(super) mod coordinator;
 pub(super) mod describe;
 pub(super) mod offsets;
 
-use flotilla_client::group_names::{escape, stored_id};
+use flotilla_client::internal::group_names::{escape, stored_id};
 use flotilla_client::kafka_groups::{KafkaOutcome, MemberClaim, MemberSettings};
 use flotilla_client::{ClientError, GroupId};
 use flotilla_types::limits::NAME_BYTES_MAX;

@@ -3,9 +3,11 @@
 use std::collections::{HashMap, HashSet};
 
 use flotilla_client::admin::TopicDescription;
-use flotilla_client::group_names::{name_if_shortened, stored_id};
+use flotilla_client::internal::group_names::{name_if_shortened, stored_id};
+use flotilla_client::internal::kafka_transactions::KafkaTransactions;
+use flotilla_client::internal::{CommittedOffset, committed_offsets};
 use flotilla_client::kafka_groups::{
-    CommittedOffset, DeleteOffsetsRequest, KafkaCommitRequest, KafkaOffset, TopicPartitions,
+    DeleteOffsetsRequest, KafkaCommitRequest, KafkaOffset, TopicPartitions,
 };
 use flotilla_client::{Client, ErrorCode, TopicId};
 use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
@@ -246,17 +248,13 @@ async fn committed(
     let mut unstable = Vec::new();
     if requires_stable {
         // First, because a transaction that commits between the two calls would otherwise be in neither result.
-        let transactions = client.kafka_transactions();
+        let transactions = KafkaTransactions::new(client);
         let pending = transactions.unstable_partitions(group.as_str()).await;
         unstable = pending.map_err(group_error)?;
     }
     // A consumer would skip or repeat records if it started from the offsets of a copy, and cannot be warned.
-    let offsets = match client
-        .with_confirmed_reads()
-        .kafka_groups()
-        .committed(&group)
-        .await
-    {
+    let admin = client.with_confirmed_reads().admin();
+    let offsets = match committed_offsets(&admin, &group).await {
         Err(error) if error.code() == ErrorCode::UnknownGroup => Vec::new(),
         committed => committed.map_err(group_error)?.offsets,
     };

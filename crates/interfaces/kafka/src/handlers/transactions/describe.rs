@@ -3,10 +3,10 @@
 
 use std::collections::HashSet;
 
-use flotilla_client::group_names::unescape;
-use flotilla_client::kafka_transactions::{
-    DescribeTransactionRequest, DescribeTransactionResponse, ListTransactionsRequest,
-    TransactionState, TransactionSummary,
+use flotilla_client::internal::group_names::unescape;
+use flotilla_client::internal::kafka_transactions::{
+    DescribeTransactionRequest, DescribeTransactionResponse, KafkaTransactions,
+    ListTransactionsRequest, TransactionState, TransactionSummary,
 };
 use flotilla_client::{Client, ErrorCode};
 
@@ -36,7 +36,7 @@ pub(super) async fn each(client: &Client, request: &mut Reader, response: &mut W
     for id in distinct(request.array(Reader::string)?) {
         let transactional_id = to_stored(&id);
         let wanted = DescribeTransactionRequest { transactional_id };
-        let (error, found) = match client.kafka_transactions().describe(&wanted).await {
+        let (error, found) = match KafkaTransactions::new(client).call(&wanted).await {
             Ok(found) => (KafkaError(found.refusal as i16), found),
             Err(error) => (call_error(error), DescribeTransactionResponse::default()),
         };
@@ -110,7 +110,7 @@ async fn listed_here(
     wanted: &ListTransactionsRequest,
 ) -> Result<Vec<TransactionSummary>, KafkaError> {
     let brokers = Brokers::read(call, client).await.map_err(call_error)?;
-    let mut listed = match client.kafka_transactions().list(wanted).await {
+    let mut listed = match KafkaTransactions::new(client).call(wanted).await {
         Ok(listed) => listed.transactions,
         // A cluster without support for transactions has none.
         Err(error) if error.code() == ErrorCode::ConfigInvalid => Vec::new(),

@@ -1,7 +1,7 @@
 //! EndTxn: commits or aborts. The response comes when all participants have stored the verdict.
 
 use flotilla_client::Client;
-use flotilla_client::kafka_transactions::EndTransactionRequest;
+use flotilla_client::internal::kafka_transactions::{EndTransactionRequest, KafkaTransactions};
 
 use super::{FENCED_SINCE, call_error, read_id, read_producer, refusal_error, write_producer};
 use crate::codec::errors::KafkaError;
@@ -26,16 +26,16 @@ pub(super) async fn handle(
         raises_epoch,
         number: None,
     };
-    let transactions = &client.kafka_transactions();
+    let transactions = &KafkaTransactions::new(client);
     let ended = if raises_epoch {
-        transactions.end(&wanted).await
+        transactions.call(&wanted).await
     } else {
         let end = |number| {
             let numbered = EndTransactionRequest {
                 number: Some(number),
                 ..wanted.clone()
             };
-            async move { transactions.end(&numbered).await }
+            async move { transactions.call(&numbered).await }
         };
         let ended = call.session.transaction.end(end).await.transpose();
         ended.ok_or(FatalRequestError::PossiblyDelayed)?

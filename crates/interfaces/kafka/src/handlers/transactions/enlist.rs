@@ -3,8 +3,10 @@
 use std::collections::HashMap;
 
 use flotilla_client::Client;
-use flotilla_client::group_names::stored_id;
-use flotilla_client::kafka_transactions::{EnlistRequest, RefusedPartitions, TopicPartitions};
+use flotilla_client::internal::group_names::stored_id;
+use flotilla_client::internal::kafka_transactions::{
+    EnlistRequest, KafkaTransactions, RefusedPartitions, TopicPartitions,
+};
 
 use super::{FENCED_SINCE, call_error, read_id, read_producer, refusal_error};
 use crate::codec::errors::KafkaError;
@@ -81,7 +83,7 @@ async fn enlist(
     client: &Client,
     wanted: &EnlistRequest,
 ) -> (KafkaError, Vec<RefusedPartitions>) {
-    let enlisted = match client.kafka_transactions().enlist(wanted).await {
+    let enlisted = match KafkaTransactions::new(client).call(wanted).await {
         Ok(enlisted) => enlisted,
         Err(error) => return (call_error(error), Vec::new()),
     };

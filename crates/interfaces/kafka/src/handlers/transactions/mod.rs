@@ -9,8 +9,8 @@ mod enlist;
 mod offsets;
 mod producers;
 
-use flotilla_client::group_names::stored_id;
-use flotilla_client::kafka_transactions::TransactionProducer;
+use flotilla_client::internal::group_names::stored_id;
+use flotilla_client::internal::kafka_transactions::TransactionProducer;
 use flotilla_client::{Client, ClientError};
 
 use super::{Call, Handled};

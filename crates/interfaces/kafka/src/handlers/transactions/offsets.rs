@@ -1,9 +1,11 @@
 //! TxnOffsetCommit: offsets of a group that are committed with the open transaction.
 
 use flotilla_client::Client;
-use flotilla_client::group_names::{name_if_shortened, stored_id};
+use flotilla_client::internal::group_names::{name_if_shortened, stored_id};
+use flotilla_client::internal::kafka_transactions::{
+    AddOffsetsRequest, AddOffsetsResponse, KafkaTransactions,
+};
 use flotilla_client::kafka_groups::KafkaCommitRequest;
-use flotilla_client::kafka_transactions::{AddOffsetsRequest, AddOffsetsResponse};
 
 use super::{call_error, read_id, read_producer};
 use crate::codec::errors::KafkaError;
@@ -46,7 +48,7 @@ pub(super) async fn commit(
             offsets,
         }),
     };
-    let added = client.kafka_transactions().add_offsets(&wanted).await;
+    let added = KafkaTransactions::new(client).call(&wanted).await;
     let whole = added.map_or_else(call_error, |added| error_of(added, call.version));
     response.throttle_time();
     write_outcomes(response, checked, whole);

@@ -3,8 +3,9 @@
 //! Kafka writes such a marker to one partition, even if the coordinator commits the others. Here, the request only
 //! identifies a transaction. Its coordinator then aborts it in all participants, and fences its producer.
 
-use flotilla_client::kafka_transactions::{
-    AbortTransactionRequest, ListTransactionsRequest, PartitionProducer, TransactionProducer,
+use flotilla_client::internal::kafka_transactions::{
+    AbortTransactionRequest, KafkaTransactions, ListTransactionsRequest, PartitionProducer,
+    TransactionProducer,
 };
 use flotilla_client::{Client, TopicName};
 
@@ -103,7 +104,7 @@ async fn producers_of(
     topic: &TopicName,
     index: u32,
 ) -> Result<Vec<PartitionProducer>, KafkaError> {
-    let producers = client.kafka_transactions().producers(topic, index).await;
+    let producers = KafkaTransactions::new(client).producers(topic, index).await;
     producers.map_err(|error| KafkaError::of_read(&error))
 }
 
@@ -148,10 +149,10 @@ async fn abort_marked(call: &Call, client: &Client, marker: &Marker) -> Result<(
     let number = open.ok_or(KafkaError::INVALID_TXN_STATE)?.number;
 
     let (transactions, all) = (
-        client.kafka_transactions(),
+        KafkaTransactions::new(client),
         ListTransactionsRequest::default(),
     );
-    let listed = transactions.list(&all).await.map_err(call_error)?;
+    let listed = transactions.call(&all).await.map_err(call_error)?;
     let mut visible = listed.transactions.into_iter();
     let summary = visible.find(|one| one.number == Some(number));
     let summary = summary.ok_or(KafkaError::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
@@ -159,7 +160,7 @@ async fn abort_marked(call: &Call, client: &Client, marker: &Marker) -> Result<(
         transactional_id: summary.transactional_id,
         producer: Some(marker.producer),
     };
-    let aborted = transactions.abort(&wanted).await.map_err(call_error)?;
+    let aborted = transactions.call(&wanted).await.map_err(call_error)?;
     match KafkaError(aborted.refusal as i16) {
         KafkaError::NONE => Ok(()),
         KafkaError::PRODUCER_FENCED => Err(KafkaError::INVALID_PRODUCER_EPOCH),

@@ -1,16 +1,12 @@
 //! The state of the archive: the bucket or directory to which a cluster continuously copies everything.
 
-pub mod backups;
 use std::time::Duration;
 
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::archive_client::ArchiveClient;
 use flotilla_types::{NodeId, Offset, PartitionIndex, Timestamp, TopicName};
-use tonic::{Code, Response};
 
 use super::Admin;
 use crate::ClientError;
-use crate::core::{Repeat, within};
 
 /// The state of the archive. A caller that may not describe the cluster gets only `state`, the last point and `partitions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,20 +73,15 @@ impl Admin {
         &self,
         topic: Option<&TopicName>,
     ) -> Result<ArchiveDescription, ClientError> {
-        let send = |channel, timeout| async move {
-            let topic = topic.map(ToString::to_string);
-            let request = within(timeout, v1::DescribeArchiveRequest { topic });
-            match ArchiveClient::new(channel).describe_archive(request).await {
-                Err(status) if status.code() == Code::Unimplemented => {
-                    Ok(Response::new(v1::DescribeArchiveResponse {
-                        state: v1::ArchiveState::Off.into(),
-                        ..Default::default()
-                    }))
-                }
-                response => response,
+        let topic = topic.map(ToString::to_string);
+        let request = v1::DescribeArchiveRequest { topic };
+        let response = self.core.call_if_supported(request).await?;
+        Ok(read_archive(response.unwrap_or_else(|| {
+            v1::DescribeArchiveResponse {
+                state: v1::ArchiveState::Off.into(),
+                ..Default::default()
             }
-        };
-        self.core.call(Repeat::Always, send).await.map(read_archive)
+        })))
     }
 }
 

@@ -26,8 +26,7 @@ pub struct ConnectorDetails {
     /// Number of keys that differed, and were not repaired, when their tables were last verified.
     pub differing_keys: u64,
     /// Selects the defaults of its properties.
-    #[doc(hidden)]
-    pub generation: u32,
+    pub(crate) generation: u32,
     deletion: Option<KeptSlot>,
 }
 

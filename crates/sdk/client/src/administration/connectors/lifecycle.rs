@@ -7,12 +7,11 @@ use flotilla_types::{ErrorCode, WorkName};
 use tokio::time::Instant;
 
 use super::{
-    ConnectorActivity, ConnectorDescription, ConnectorOffset, REPLY_TIMEOUT, connectors_client,
-    read_response,
+    ConnectorActivity, ConnectorDescription, ConnectorOffset, REPLY_TIMEOUT, read_response,
 };
 use crate::ClientError;
 use crate::administration::Admin;
-use crate::core::{Repeat, within};
+use crate::core::Repeat;
 
 /// A connector to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,15 +53,12 @@ impl Admin {
             stopped: new.activity == ConnectorActivity::Stopped,
             offset: new.offset.as_ref().map(ConnectorOffset::to_message),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { connectors_client(channel).create_connector(request).await }
-        };
+        let is_paused = request.paused;
         let response = if new.offset.is_some() {
             let deadline = Instant::now() + 2 * REPLY_TIMEOUT;
-            (self.core.call_until(deadline, Repeat::IfDefinite, send)).await?
+            (self.core.call_until(deadline, Repeat::IfDefinite, request)).await?
         } else {
-            self.core.call(Repeat::IfDefinite, send).await?
+            self.core.call(Repeat::IfDefinite, request).await?
         };
         let mut created = read_response(response.connector)?;
         if new.dry_run {
@@ -70,7 +66,7 @@ impl Admin {
         }
         // A node of an earlier release has ignored the options.
         let lacks_offset = new.offset.is_some() && !response.is_offset_set;
-        if (request.paused || lacks_offset) && !created.is_paused {
+        if (is_paused || lacks_offset) && !created.is_paused {
             created = self.stop_connector(name).await?;
         }
         if lacks_offset {
@@ -114,13 +110,10 @@ impl Admin {
         name: &WorkName,
         force: bool,
     ) -> Result<String, ClientError> {
-        let send = |channel, timeout| {
-            let name = name.to_string();
-            let request = within(timeout, v1::DropKeptSlotRequest { name, force });
-            async move { connectors_client(channel).drop_kept_slot(request).await }
-        };
+        let name = name.to_string();
+        let request = v1::DropKeptSlotRequest { name, force };
         let deadline = Instant::now() + 2 * REPLY_TIMEOUT;
-        let response = self.core.call_until(deadline, Repeat::IfDefinite, send);
+        let response = self.core.call_until(deadline, Repeat::IfDefinite, request);
         Ok(response.await?.detail)
     }
 }

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_protocol::v1::connector_request::{CopyAgain, Kind, Restart};
-use flotilla_protocol::v1::connectors_client::ConnectorsClient;
 use flotilla_protocol::v1::diagnose_connector_response::Level;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{Timestamp, WorkName};
@@ -20,8 +19,8 @@ pub use self::offsets::{ConnectorOffset, OffsetChange, PartialTransaction};
 pub use self::state::{ChangeCounts, ConnectorPhase, ConnectorState, TableCopy};
 use super::Admin;
 use super::owners::{Owned, WorkOwner, without_owners};
-use crate::core::{Repeat, within};
-use crate::{ClientError, NodeChannel};
+use crate::ClientError;
+use crate::core::{Call, Repeat};
 
 /// Time for the node that captures to ask its database.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -124,11 +123,7 @@ impl Admin {
         &self,
         request: v1::AlterConnectorRequest,
     ) -> Result<ConnectorDescription, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { connectors_client(channel).alter_connector(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         read_response(response.connector)
     }
 
@@ -151,12 +146,8 @@ impl Admin {
         &self,
         request: v1::DeleteConnectorRequest,
     ) -> Result<String, ClientError> {
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { connectors_client(channel).delete_connector(request).await }
-        };
         let deadline = tokio::time::Instant::now() + 2 * REPLY_TIMEOUT;
-        let response = self.core.call_until(deadline, Repeat::IfDefinite, send);
+        let response = self.core.call_until(deadline, Repeat::IfDefinite, request);
         Ok(response.await?.detail)
     }
 
@@ -185,11 +176,7 @@ impl Admin {
             name: name.to_string(),
             request: Some(write_request(request)),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { connectors_client(channel).request_connector(request).await }
-        };
-        Ok(self.core.call(Repeat::IfDefinite, send).await?.number)
+        Ok(self.core.call(Repeat::IfDefinite, request).await?.number)
     }
 
     /// Removes a request that was handled. Called by the node that captures the changes.
@@ -202,15 +189,7 @@ impl Admin {
             name: name.to_string(),
             number,
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                connectors_client(channel)
-                    .finish_connector_request(request)
-                    .await
-            }
-        };
-        self.core.call(Repeat::Always, send).await.map(drop)
+        self.core.call(Repeat::Always, request).await.map(drop)
     }
 
     /// Waits until the configuration or the requests of a connector change. Returns all connectors without their state.
@@ -231,25 +210,22 @@ impl Admin {
     }
 
     /// Like [`Self::watch_connectors`], with the owners. Nodes are also told when the rights of an owner change.
-    #[doc(hidden)]
-    pub async fn watch_owned_connectors(
+    pub(crate) async fn watch_owned_connectors(
         &self,
         known_version: u64,
         wait: Duration,
         sealed_secrets: bool,
     ) -> Result<(u64, Vec<OwnedConnector>), ClientError> {
-        let send = |channel, timeout: Duration| {
+        let call = Call::per_attempt(|timeout| {
             // Leaves time for the response.
             let wait = wait.min(timeout / 2);
-            let request = v1::WatchConnectorsRequest {
+            v1::WatchConnectorsRequest {
                 known_version,
                 max_wait_ms: wait.as_millis() as u32,
                 sealed_secrets,
-            };
-            let request = within(timeout, request);
-            async move { connectors_client(channel).watch_connectors(request).await }
-        };
-        let response = self.core.call(Repeat::Always, send).await?;
+            }
+        });
+        let response = self.core.call(Repeat::Always, call).await?;
         let connectors = response.connectors.into_iter().map(read_owned);
         Ok((response.version, connectors.collect::<Result<_, _>>()?))
     }
@@ -262,14 +238,10 @@ impl Admin {
         let request = v1::DiagnoseConnectorRequest {
             name: name.to_string(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move { connectors_client(channel).diagnose_connector(request).await }
-        };
         let deadline = tokio::time::Instant::now() + REPLY_TIMEOUT;
         let response = self
             .core
-            .call_until(deadline, Repeat::IfDefinite, send)
+            .call_until(deadline, Repeat::IfDefinite, request)
             .await?;
         let findings = response.findings.into_iter();
         Ok(findings.map(ConnectorFinding::read).collect())
@@ -280,18 +252,11 @@ impl Admin {
         names: Vec<String>,
         with_deleted: bool,
     ) -> Result<Vec<OwnedConnector>, ClientError> {
-        let send = |channel, timeout| {
-            let names = names.clone();
-            let request = within(
-                timeout,
-                v1::ListConnectorsRequest {
-                    names,
-                    with_deleted,
-                },
-            );
-            async move { connectors_client(channel).list_connectors(request).await }
+        let request = v1::ListConnectorsRequest {
+            names,
+            with_deleted,
         };
-        let response = self.core.call(Repeat::Always, send).await?;
+        let response = self.core.call(Repeat::Always, request).await?;
         response.connectors.into_iter().map(read_owned).collect()
     }
 }
@@ -328,11 +293,6 @@ impl ConnectorFinding {
             sql: finding.sql,
         }
     }
-}
-
-fn connectors_client(channel: NodeChannel) -> ConnectorsClient<NodeChannel> {
-    ConnectorsClient::new(channel)
-        .max_decoding_message_size(flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX)
 }
 
 fn read_response(connector: Option<v1::Connector>) -> Result<ConnectorDescription, ClientError> {

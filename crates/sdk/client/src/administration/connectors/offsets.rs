@@ -4,10 +4,10 @@ use flotilla_protocol::v1;
 use flotilla_types::WorkName;
 use tokio::time::Instant;
 
-use super::{REPLY_TIMEOUT, connectors_client};
+use super::REPLY_TIMEOUT;
 use crate::ClientError;
 use crate::administration::Admin;
-use crate::core::{Repeat, within};
+use crate::core::Repeat;
 
 /// A position in the log of the database. The topics have all changes before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,8 +50,7 @@ impl ConnectorOffset {
         }
     }
 
-    #[doc(hidden)]
-    pub fn from_message(offset: v1::ConnectorOffset) -> Self {
+    pub(crate) fn from_message(offset: v1::ConnectorOffset) -> Self {
         let transaction = offset.transaction;
         Self {
             server: Some(offset.server).filter(|server| !server.is_empty()),
@@ -97,16 +96,13 @@ impl Admin {
         &self,
         name: &WorkName,
     ) -> Result<Option<ConnectorOffset>, ClientError> {
-        let send = |channel, timeout| {
-            let name = name.to_string();
-            let request = within(timeout, v1::DescribeConnectorOffsetRequest { name });
-            async move {
-                let mut client = connectors_client(channel);
-                client.describe_connector_offset(request).await
-            }
-        };
+        let name = name.to_string();
+        let request = v1::DescribeConnectorOffsetRequest { name };
         let deadline = Instant::now() + REPLY_TIMEOUT;
-        let response = self.core.call_until(deadline, Repeat::Always, send).await?;
+        let response = self
+            .core
+            .call_until(deadline, Repeat::Always, request)
+            .await?;
         Ok(response.offset.map(ConnectorOffset::from_message))
     }
 
@@ -122,16 +118,8 @@ impl Admin {
             name: name.to_string(),
             offset: offset.map(ConnectorOffset::to_message),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                connectors_client(channel)
-                    .set_connector_offset(request)
-                    .await
-            }
-        };
         let deadline = Instant::now() + 2 * REPLY_TIMEOUT;
-        let response = self.core.call_until(deadline, Repeat::IfDefinite, send);
+        let response = self.core.call_until(deadline, Repeat::IfDefinite, request);
         response.await.map(drop)
     }
 }

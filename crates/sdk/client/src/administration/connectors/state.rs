@@ -113,8 +113,7 @@ impl ConnectorState {
     }
 
     /// For fields that this type does not have.
-    #[doc(hidden)]
-    pub fn to_message(&self) -> v1::ConnectorState {
+    pub(crate) fn to_message(&self) -> v1::ConnectorState {
         let copies = self.copies.iter().map(|copy| v1::TableCopy {
             table: copy.table.clone(),
             rows: copy.rows,

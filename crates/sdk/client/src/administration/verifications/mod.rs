@@ -5,7 +5,6 @@ mod result;
 use std::time::Duration;
 
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::verifications_client::VerificationsClient;
 use flotilla_types::WorkName;
 use tokio::time::Instant;
 
@@ -15,7 +14,7 @@ pub use self::result::{
 };
 use super::Admin;
 use crate::ClientError;
-use crate::core::{Repeat, within};
+use crate::core::Repeat;
 
 /// Long enough for another node to take over the connector.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -47,16 +46,11 @@ impl Admin {
             rows_per_second: options.rows_per_second,
             id: format!("{:016x}", rand::random::<u64>()),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                VerificationsClient::new(channel)
-                    .start_verification(request)
-                    .await
-            }
-        };
         let deadline = Instant::now() + REPLY_TIMEOUT;
-        let response = self.core.call_until(deadline, Repeat::Always, send).await?;
+        let response = self
+            .core
+            .call_until(deadline, Repeat::Always, request)
+            .await?;
         let started = response.verification.map(Verification::read);
         started.ok_or_else(|| ClientError::missing("the verification"))
     }
@@ -72,16 +66,11 @@ impl Admin {
             connector: connector.to_string(),
             id: id.unwrap_or_default().to_owned(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                VerificationsClient::new(channel)
-                    .get_verification(request)
-                    .await
-            }
-        };
         let deadline = Instant::now() + REPLY_TIMEOUT;
-        let response = self.core.call_until(deadline, Repeat::Always, send).await?;
+        let response = self
+            .core
+            .call_until(deadline, Repeat::Always, request)
+            .await?;
         Ok(response.verification.map(Verification::read))
     }
 
@@ -93,16 +82,11 @@ impl Admin {
         let request = v1::CancelVerificationRequest {
             connector: connector.to_string(),
         };
-        let send = |channel, timeout| {
-            let request = within(timeout, request.clone());
-            async move {
-                VerificationsClient::new(channel)
-                    .cancel_verification(request)
-                    .await
-            }
-        };
         let deadline = Instant::now() + REPLY_TIMEOUT;
-        let response = self.core.call_until(deadline, Repeat::Always, send).await?;
+        let response = self
+            .core
+            .call_until(deadline, Repeat::Always, request)
+            .await?;
         Ok(response.verification.map(Verification::read))
     }
 }

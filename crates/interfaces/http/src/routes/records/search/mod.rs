@@ -10,6 +10,7 @@ mod selector;
 
 use axum::Json;
 use axum::extract::State;
+use flotilla_client::internal::compute_share;
 use flotilla_client::{Admin, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName};
 use flotilla_net::memory::with_priority;
 use serde::{Deserialize, Serialize};
@@ -98,7 +99,7 @@ pub(crate) async fn search(
         let detail = format!("limit must be a number from 1 to {RECORDS_MAX}");
         return Err(Problem::invalid(detail));
     }
-    let (topic, share) = (topic_name(&topic)?, caller.client.compute_share());
+    let (topic, share) = (topic_name(&topic)?, compute_share(&caller.client));
     let conditions = Conditions::read(&query, &share).await?;
     let client = reader(&caller.client, query.uncommitted);
     let mut scans = query.scans(&client.admin(), &topic).await?;
