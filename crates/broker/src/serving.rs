@@ -65,7 +65,7 @@ pub(crate) fn public_routes(
     let invariant = "invariant: the descriptors were generated with this program";
     let services = audit::through(client_services(api), audit_log);
     let services = memory::for_clients(services, &api.node);
-    let services = quotas::layer::for_clients(services, &api.node);
+    let services = quotas::layer::for_clients(services, &api.node, registry::free_calls());
     let services = match &api.node.authenticator {
         Some(authenticator) => auth::authenticate_clients(services, authenticator),
         None => services,

@@ -31,6 +31,8 @@ mod stored_messages;
 mod streaming;
 mod subscription_topics;
 pub mod topics;
+mod unary;
+mod wire_message;
 
 pub use api_error::rich_status::{QUOTA_EXCEEDED, expects_bare_detail};
 pub use api_error::{
@@ -46,6 +48,7 @@ pub use headers::grpc_timeout::{read_timeout, write_timeout};
 pub use headers::trace_parent::TraceParent;
 pub use history::{HISTORY_PERIOD, history_topic};
 pub use internal_use::InternalUse;
+pub use manifest_parts::serve_manifest_parts;
 pub use methods::public_method;
 pub use offset_spec::OffsetSpec;
 pub use pieces::{Pieces, PiecesWriter};
@@ -57,10 +60,12 @@ pub use scheduled_topics::{
 };
 pub use status_map::map_status;
 pub use streaming::{
-    FETCH_PATH, FetchResponses, MessagePart, MessageParts, ProduceRoute, call_produce_stream,
-    fetch_request, fetch_response, read_fetch_request,
+    FetchResponses, MessagePart, MessageParts, call_produce_stream, fetch_request, fetch_response,
+    receive_fetch, serve_produce_stream,
 };
 pub use subscription_topics::{attempts_topic, dead_letter_topic, progress_topic};
+pub use unary::{CallVisitor, Method, Rpc, UnaryHandler, call_unary, serve_unary};
+pub use wire_message::{WireMessage, decode_response};
 
 /// The public API.
 #[allow(

@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic::server::{ClientStreamingService, Grpc};
 
+use crate::codec::RoomyCodec;
 use crate::limits::GRPC_MESSAGE_BYTES_MAX;
 use crate::v1;
 
@@ -11,6 +15,19 @@ const PART_BYTES: usize = 2 << 20;
 /// What a topic, a subscription or a connector takes in memory beside its strings, and the same for a setting.
 const ITEM_BYTES: usize = 128;
 const SETTING_BYTES: usize = 64;
+
+/// Serves the call `ApplyManifestInParts`.
+pub async fn serve_manifest_parts<S>(
+    handler: S,
+    request: http::Request<Body>,
+) -> http::Response<Body>
+where
+    S: ClientStreamingService<v1::ManifestPart, Response = v1::ApplyManifestResponse>,
+{
+    let mut grpc =
+        Grpc::new(RoomyCodec::default()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+    grpc.client_streaming(handler, request).await
+}
 
 impl v1::Manifest {
     /// About what the manifest takes in memory, in bytes. This is more than its encoding.

@@ -7,9 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::metadata_client::MetadataClient;
 use flotilla_raft::{Leadership, RaftNode};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::{LeaderEpoch, NodeId, PartitionIndex, RaftGroupId, TopicId, TopicName};
@@ -19,6 +17,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::core::origin::Origin;
 use crate::core::peers::Peers;
+use crate::core::peers::call_peer;
 
 const CACHE_TTL: Duration = Duration::from_millis(500);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -122,8 +121,7 @@ async fn ask_for_leaders(
         ..v1::GetMetadataRequest::default()
     };
     let request = Origin::ask_only(request, peers.cluster(), ASK_TIMEOUT);
-    let mut client = MetadataClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-    match client.get_metadata(request).await {
+    match call_peer(channel, request).await {
         Ok(response) => {
             let state = state.borrow().clone();
             read_leaders(&state, response.into_inner())

@@ -3,11 +3,13 @@
 //! A forwarding node adds headers to the call's metadata. If a client sends the same headers, they only reduce
 //! its access.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_compute::Share;
 use flotilla_protocol::{ApiError, MissingMajority, ReadMode};
 use flotilla_types::{Defect, ErrorCode, Principal};
+use parking_lot::Mutex;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Request, Response};
 
@@ -29,7 +31,7 @@ const FOUNDING: &str = "flotilla-founding";
 const HOPS_MAX: u8 = 2;
 
 /// The forwarding information of a request, and its caller.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Origin {
     hops: u8,
     local_only: bool,
@@ -39,7 +41,13 @@ pub(crate) struct Origin {
     payer: Option<Payer>,
     /// `None` if reads must fail without a majority.
     copy_note: Option<CopyNote>,
+    /// Only calls that a node handles from its own state have them.
+    response_headers: Option<ResponseHeaders>,
 }
+
+/// The headers that a handler adds to its response. Clones share them.
+#[derive(Clone, Debug, Default)]
+struct ResponseHeaders(Arc<Mutex<MetadataMap>>);
 
 impl Default for Origin {
     /// This node itself.
@@ -52,6 +60,7 @@ impl Default for Origin {
             counts_errors: false,
             payer: None,
             copy_note: None,
+            response_headers: None,
         }
     }
 }
@@ -78,14 +87,16 @@ impl Origin {
                 .and_then(|text| text.parse().ok())
                 .unwrap_or(HOPS_MAX),
         };
+        let local_only = headers.contains_key(LOCAL_ONLY);
         Self {
             hops,
-            local_only: headers.contains_key(LOCAL_ONLY),
+            local_only,
             caller,
             valid_until,
             counts_errors: Callers::count_errors_of(request.extensions()),
             payer: request.extensions().get().cloned(),
             copy_note: request.extensions().get().cloned(),
+            response_headers: local_only.then(ResponseHeaders::default),
         }
     }
 
@@ -222,6 +233,22 @@ impl Origin {
             self.note_copy(&missing);
         }
         response.into_inner()
+    }
+
+    /// Adds a header to the response, if the request came from [`Self::ask_only`].
+    pub(crate) fn add_response_header(&self, name: &'static str, value: AsciiMetadataValue) {
+        if let Some(ResponseHeaders(headers)) = &self.response_headers {
+            headers.lock().insert(name, value);
+        }
+    }
+
+    /// The response with the headers that were added.
+    pub(crate) fn respond<T>(&self, message: T) -> Response<T> {
+        let mut response = Response::new(message);
+        if let Some(ResponseHeaders(headers)) = &self.response_headers {
+            *response.metadata_mut() = headers.lock().clone();
+        }
+        response
     }
 
     /// Creates the forwarded request. The other node has `timeout` to respond.

@@ -7,15 +7,16 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::ApiError;
+use bytes::Bytes;
 use flotilla_protocol::limits::{GRPC_CONNECTION_WINDOW_BYTES, GRPC_STREAM_WINDOW_BYTES};
+use flotilla_protocol::{ApiError, Method, Rpc, WireMessage, call_unary, decode_response};
 use flotilla_raft::RaftNode;
 use flotilla_types::{ClusterId, ErrorCode, NodeId};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use tonic::Status;
 use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
 
 use crate::core::cluster_identity::ClusterIdentity;
 
@@ -140,6 +141,27 @@ impl FetchChannel {
     fn fetches(&self) -> usize {
         Arc::strong_count(&self.places) - 1
     }
+}
+
+/// Sends a unary call to another node once. Pass an error to [`Peers::failed`] or [`Peers::failed_to_read`].
+pub(crate) async fn call_peer<C>(
+    channel: Channel,
+    request: Request<C>,
+) -> Result<Response<C::Response>, Status>
+where
+    C: Rpc<Response: WireMessage> + WireMessage,
+{
+    let request = request.map(|message| message.to_bytes());
+    decode_response(call_encoded(channel, C::METHOD, request).await?)
+}
+
+/// Like [`call_peer`], with encoded messages.
+pub(crate) fn call_encoded(
+    channel: Channel,
+    method: Method,
+    request: Request<Bytes>,
+) -> BoxFuture<'static, Result<Response<Bytes>, Status>> {
+    Box::pin(call_unary(channel, method, request))
 }
 
 /// Whether the transport has created this status. The services of the nodes always add details.

@@ -6,9 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flotilla_protocol::internal::v1::metadata_link_client::MetadataLinkClient;
 use flotilla_protocol::internal::v1::{ReportReplicationRequest, ReportReplicationResponse};
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::{self, ReplicaState};
 use flotilla_raft::{LedGroup, ReplicaProgress};
 use flotilla_state::metadata::{FormatLevel, Partition};
@@ -18,6 +16,7 @@ use tokio::time::timeout;
 
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 
 /// Nodes of this level report their groups.
 const LEVEL: FormatLevel = FormatLevel::new(2);
@@ -261,10 +260,8 @@ async fn ask(
 ) -> Option<ReportReplicationResponse> {
     let asking = async {
         let channel = node.peers.channel(peer).await?;
-        let mut client =
-            MetadataLinkClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
         let request = Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT);
-        let response = client.report_replication(request).await;
+        let response = call_peer(channel, request).await;
         response.map_err(|status| node.peers.failed_to_read(peer, &status))
     };
     // The inner timeout would close the connection, which other calls share.

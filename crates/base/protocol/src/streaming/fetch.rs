@@ -18,32 +18,54 @@ use tonic::codegen::http;
 use tonic::codegen::http::header::{CONTENT_TYPE, TE};
 use tonic::codegen::http::{HeaderMap, HeaderValue, Method, StatusCode, Version};
 use tonic::codegen::tokio_stream::Stream;
-use tonic::{Code, Response, Status, Streaming};
+use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_prost::ProstDecoder;
 
 use super::PREFIX_BYTES;
+use crate::limits::GRPC_MESSAGE_BYTES_MAX;
 use crate::pieces::{Pieces, PiecesWriter};
 use crate::v1::{FetchRequest, FetchResponse};
 
-/// The path of the call.
-pub const FETCH_PATH: &str = "/flotilla.v1.Fetch/Fetch";
 const GRPC_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
+const NO_ENCODING: &str = "identity";
 
 const UNCOMPRESSED: u8 = 0;
 /// Small responses that are available at the same time are combined into a frame of up to this size.
 const SHARED_BYTES: usize = 32 << 10;
 
 /// Reads the request of a call.
-pub async fn read_fetch_request(
-    body: tonic::body::Body,
-    message_bytes_max: usize,
-) -> Result<FetchRequest, Status> {
+pub async fn receive_fetch(
+    request: http::Request<tonic::body::Body>,
+) -> Result<Request<FetchRequest>, Status> {
+    let (head, body) = request.into_parts();
+    refuse_compression(&head.headers)?;
     let decoder = ProstDecoder::<FetchRequest>::default();
-    let mut messages = Streaming::new_request(decoder, body, None, Some(message_bytes_max));
+    let mut messages = Streaming::new_request(decoder, body, None, Some(GRPC_MESSAGE_BYTES_MAX));
     let message = messages.message().await?;
     // Reads to the end, so that the client's side of the stream is closed.
     messages.trailers().await?;
-    message.ok_or_else(|| Status::internal("the request has no message"))
+    let message = message.ok_or_else(|| Status::internal("the request has no message"))?;
+    let metadata = MetadataMap::from_headers(head.headers);
+    Ok(Request::from_parts(metadata, head.extensions, message))
+}
+
+/// Returns the error that the library returns for all other calls.
+fn refuse_compression(headers: &HeaderMap) -> Result<(), Status> {
+    let Some(encoding) = headers.get("grpc-encoding") else {
+        return Ok(());
+    };
+    if encoding == NO_ENCODING {
+        return Ok(());
+    }
+    let encoding = String::from_utf8_lossy(encoding.as_bytes());
+    let message = format!("Content is compressed with `{encoding}` which isn't supported");
+    let mut status = Status::unimplemented(message);
+    let accepted = MetadataValue::from_static(NO_ENCODING);
+    status
+        .metadata_mut()
+        .insert("grpc-accept-encoding", accepted);
+    Err(status)
 }
 
 /// Creates the response to a call.
@@ -158,7 +180,7 @@ pub fn fetch_request(request: &FetchRequest) -> http::Request<tonic::body::Body>
     let mut http = http::Request::new(tonic::body::Body::new(Full::new(body.freeze())));
     *http.method_mut() = Method::POST;
     *http.version_mut() = Version::HTTP_2;
-    *http.uri_mut() = http::Uri::from_static(FETCH_PATH);
+    *http.uri_mut() = http::Uri::from_static(crate::Method::FETCH.path());
     let headers = http.headers_mut();
     headers.insert(TE, HeaderValue::from_static("trailers"));
     headers.insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);

@@ -9,11 +9,10 @@ mod messages;
 mod produce_call;
 mod produce_route;
 
-pub use fetch::{FETCH_PATH, FetchResponses, fetch_request, fetch_response, read_fetch_request};
+pub use fetch::{FetchResponses, fetch_request, fetch_response, receive_fetch};
 pub use messages::{MessagePart, MessageParts};
 pub use produce_call::call_produce_stream;
-pub use produce_route::ProduceRoute;
+pub use produce_route::serve_produce_stream;
 
-const PRODUCE_STREAM_PATH: &str = "/flotilla.v1.Produce/ProduceStream";
 /// One byte of flags, and a length of four bytes.
 const PREFIX_BYTES: usize = 5;

@@ -15,7 +15,8 @@ use tonic::codegen::{Service, StdError, http};
 use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstDecoder;
 
-use super::{PREFIX_BYTES, PRODUCE_STREAM_PATH};
+use super::PREFIX_BYTES;
+use crate::Method;
 use crate::limits::GRPC_MESSAGE_BYTES_MAX;
 use crate::v1::{ProduceRequest, ProduceResponse};
 
@@ -41,7 +42,7 @@ where
     let mut request = http::Request::new(Body::new(Requests { requests }));
     *request.method_mut() = http::Method::POST;
     *request.version_mut() = http::Version::HTTP_2;
-    *request.uri_mut() = http::Uri::from_static(PRODUCE_STREAM_PATH);
+    *request.uri_mut() = http::Uri::from_static(Method::PRODUCE_STREAM.path());
     *request.extensions_mut() = extensions;
     let headers = request.headers_mut();
     *headers = metadata.into_headers();

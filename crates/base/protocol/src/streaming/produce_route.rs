@@ -4,7 +4,6 @@
 //! place, for which the decoder returns the large one. The library asks for more bytes only when it has decoded all that it
 //! has, so the order is kept.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
@@ -12,33 +11,22 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf, Bytes, BytesMut};
 use http_body::Frame;
 use prost::Message;
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codec::{Codec, DecodeBuf, Decoder};
-use tonic::codegen::{BoxFuture, Service, http};
-use tonic::server::{Grpc, NamedService, StreamingService};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::codegen::http;
+use tonic::server::{Grpc, StreamingService};
 
+use super::PREFIX_BYTES;
 use super::messages::{MessagePart, MessageParts};
-use super::{PREFIX_BYTES, PRODUCE_STREAM_PATH};
 use crate::codec::{RoomyCodec, RoomyEncoder};
 use crate::limits::GRPC_MESSAGE_BYTES_MAX;
 use crate::request_items;
-use crate::v1::produce_server::{Produce, ProduceServer};
 use crate::v1::{ProduceRequest, ProduceResponse};
 
 /// A smaller message fits into the buffer that the library allocates for every stream.
 const LARGE_BYTES: usize = 8 << 10;
 const EMPTY_MESSAGE: Bytes = Bytes::from_static(&[0; PREFIX_BYTES]);
-
-/// Serves `Produce` like the generated server, which it wraps.
-#[derive(Debug)]
-pub struct ProduceRoute<T> {
-    service: Arc<T>,
-    generated: ProduceServer<T>,
-    request_bytes_max: usize,
-}
-
-struct StreamMethod<T>(Arc<T>);
 
 /// The large message that the next empty one stands for.
 #[derive(Clone, Default)]
@@ -47,82 +35,27 @@ struct Bypass(Arc<Mutex<Option<Bytes>>>);
 struct BypassingBody {
     parts: MessageParts,
     bypass: Bypass,
-    bytes_max: usize,
     /// The size of the large message that is being collected, and its bytes so far.
     large: Option<(usize, BytesMut)>,
 }
 
-impl<T> ProduceRoute<T> {
-    pub fn new(service: T) -> Self {
-        let service = Arc::new(service);
-        let route = Self {
-            generated: ProduceServer::from_arc(Arc::clone(&service)),
-            service,
-            request_bytes_max: 0,
-        };
-        route.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-    }
-
-    pub fn max_decoding_message_size(self, bytes: usize) -> Self {
-        Self {
-            service: self.service,
-            generated: self.generated.max_decoding_message_size(bytes),
-            request_bytes_max: bytes,
-        }
-    }
-}
-
-impl<T> Clone for ProduceRoute<T> {
-    fn clone(&self) -> Self {
-        Self {
-            service: Arc::clone(&self.service),
-            generated: self.generated.clone(),
-            request_bytes_max: self.request_bytes_max,
-        }
-    }
-}
-
-impl<T> NamedService for ProduceRoute<T> {
-    const NAME: &'static str = ProduceServer::<T>::NAME;
-}
-
-impl<T: Produce> Service<http::Request<Body>> for ProduceRoute<T> {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Self::Response, Infallible>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        if request.uri().path() != PRODUCE_STREAM_PATH {
-            return self.generated.call(request);
-        }
-        let (bypass, bytes_max) = (Bypass::default(), self.request_bytes_max);
-        let request = request.map(|body| BypassingBody {
-            parts: MessageParts::new(body),
-            bypass: bypass.clone(),
-            bytes_max,
-            large: None,
-        });
-        let method = StreamMethod(Arc::clone(&self.service));
-        Box::pin(async move {
-            let mut grpc = Grpc::new(bypass).max_decoding_message_size(bytes_max);
-            Ok(grpc.streaming(method, request).await)
-        })
-    }
-}
-
-impl<T: Produce> StreamingService<ProduceRequest> for StreamMethod<T> {
-    type Response = ProduceResponse;
-    type ResponseStream = T::ProduceStreamStream;
-    type Future = BoxFuture<Response<Self::ResponseStream>, Status>;
-
-    fn call(&mut self, request: Request<Streaming<ProduceRequest>>) -> Self::Future {
-        let service = Arc::clone(&self.0);
-        Box::pin(async move { service.produce_stream(request).await })
-    }
+/// Serves the call `ProduceStream`.
+pub async fn serve_produce_stream<S>(
+    handler: S,
+    request: http::Request<Body>,
+) -> http::Response<Body>
+where
+    S: StreamingService<ProduceRequest, Response = ProduceResponse> + Send,
+    S::ResponseStream: Send + 'static,
+{
+    let bypass = Bypass::default();
+    let request = request.map(|body| BypassingBody {
+        parts: MessageParts::new(body),
+        bypass: bypass.clone(),
+        large: None,
+    });
+    let mut grpc = Grpc::new(bypass).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+    grpc.streaming(handler, request).await
 }
 
 impl Bypass {
@@ -202,7 +135,7 @@ impl http_body::Body for BypassingBody {
                 }) => {
                     // The library refuses the other messages that are not small.
                     let is_large =
-                        !is_compressed && (LARGE_BYTES..=self.bytes_max).contains(&bytes);
+                        !is_compressed && (LARGE_BYTES..=GRPC_MESSAGE_BYTES_MAX).contains(&bytes);
                     self.large = is_large.then(|| (bytes, BytesMut::new()));
                     continue;
                 }

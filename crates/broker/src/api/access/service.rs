@@ -214,7 +214,6 @@ struct Tested {
 
 impl Call for v1::ListRulesRequest {
     type Service = AccessService;
-    type Response = v1::ListRulesResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -243,7 +242,6 @@ impl LocalCall for v1::ListRulesRequest {
 
 impl Call for v1::ChangeRulesRequest {
     type Service = AccessService;
-    type Response = v1::ChangeRulesResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -280,7 +278,6 @@ impl LocalCall for v1::ChangeRulesRequest {
 
 impl Call for v1::TestAccessRequest {
     type Service = AccessService;
-    type Response = v1::TestAccessResponse;
     type Route = Local;
 
     /// Every caller may test its own access.
@@ -319,7 +316,6 @@ impl LocalCall for v1::TestAccessRequest {
 
 impl Call for v1::ExplainTokenRequest {
     type Service = AccessService;
-    type Response = v1::ExplainTokenResponse;
     type Route = Local;
 
     const CHECKS_CLUSTER: bool = false;
@@ -342,7 +338,6 @@ impl LocalCall for v1::ExplainTokenRequest {
 
 impl Call for v1::CreateKeyRequest {
     type Service = AccessService;
-    type Response = v1::CreateKeyResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -369,7 +364,6 @@ impl LocalCall for v1::CreateKeyRequest {
 
 impl Call for v1::ListKeysRequest {
     type Service = AccessService;
-    type Response = v1::ListKeysResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -402,7 +396,6 @@ impl LocalCall for v1::ListKeysRequest {
 
 impl Call for v1::DeleteKeyRequest {
     type Service = AccessService;
-    type Response = v1::DeleteKeyResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

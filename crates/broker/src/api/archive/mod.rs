@@ -5,7 +5,6 @@ mod progress;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::v1::archive_client::ArchiveClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, TopicName};
@@ -17,6 +16,7 @@ pub(crate) use self::progress::Progress;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -82,11 +82,9 @@ impl ArchiveService {
         origin: &Origin,
     ) -> Result<v1::DescribeArchiveResponse, ApiError> {
         let peers = &self.node.peers;
-        let mut client = ArchiveClient::new(peers.channel(leader).await?);
-        match client
-            .describe_archive(origin.forward(call, peers.cluster(), 2 * TIMEOUT))
-            .await
-        {
+        let channel = peers.channel(leader).await?;
+        let request = origin.forward(call, peers.cluster(), 2 * TIMEOUT);
+        match call_peer(channel, request).await {
             Ok(response) => Ok(response.into_inner()),
             Err(status) if status.code() == Code::Unimplemented => {
                 Ok(v1::DescribeArchiveResponse {
@@ -107,7 +105,6 @@ impl ApiService for ArchiveService {
 
 impl Call for v1::DescribeArchiveRequest {
     type Service = ArchiveService;
-    type Response = v1::DescribeArchiveResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

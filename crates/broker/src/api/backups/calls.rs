@@ -9,10 +9,9 @@ use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, ToCoordinator};
 
 macro_rules! calls {
-    ($($request:ty => $response:ty, $access:ident, $route:ty, $audit:expr;)*) => {
+    ($($request:ty, $access:ident, $route:ty, $audit:expr;)*) => {
         $(impl Call for $request {
             type Service = BackupService;
-            type Response = $response;
             type Route = $route;
 
             fn access(&self) -> Access<'_> {
@@ -28,16 +27,16 @@ macro_rules! calls {
 }
 
 calls! {
-    v1::TakeCutRequest => v1::Cut, Administrator, Local, |_| Some(change("TakeCut"));
-    v1::ReadStoredRequest => v1::ReadStoredResponse, Administrator, Local, |_| None;
-    v1::LoadMetadataRequest => v1::RestoreStepResponse, Administrator, Local, |_| None;
-    v1::BeginRestoreRequest => v1::BeginRestoreResponse, Administrator, Local, |call| Some(begin(call));
-    v1::LoadPartitionRequest => v1::RestoreStepResponse, Administrator, Local, |_| None;
-    v1::LoadCoordinatorRequest => v1::RestoreStepResponse, Administrator, ToCoordinator, |_| None;
-    v1::FinishRestoreRequest => v1::RestoreStepResponse, Administrator, Local, |_| Some(change("FinishRestore"));
-    v1::CancelRestoreRequest => v1::RestoreStepResponse, Administrator, Local, |_| Some(change("CancelRestore"));
-    internal::SampleRequest => internal::SampleResponse, PeerPort, Local, |_| None;
-    internal::ProbeArchiveRequest => internal::ProbeArchiveResponse, PeerPort, Local, |_| None;
+    v1::TakeCutRequest, Administrator, Local, |_| Some(change("TakeCut"));
+    v1::ReadStoredRequest, Administrator, Local, |_| None;
+    v1::LoadMetadataRequest, Administrator, Local, |_| None;
+    v1::BeginRestoreRequest, Administrator, Local, |call| Some(begin(call));
+    v1::LoadPartitionRequest, Administrator, Local, |_| None;
+    v1::LoadCoordinatorRequest, Administrator, ToCoordinator, |_| None;
+    v1::FinishRestoreRequest, Administrator, Local, |_| Some(change("FinishRestore"));
+    v1::CancelRestoreRequest, Administrator, Local, |_| Some(change("CancelRestore"));
+    internal::SampleRequest, PeerPort, Local, |_| None;
+    internal::ProbeArchiveRequest, PeerPort, Local, |_| None;
 }
 
 fn change(action: &'static str) -> Change {

@@ -99,10 +99,7 @@ async fn attempt(service: &BackupService, hold_ms: u32) -> Result<(v1::Cut, bool
 
 /// A leader counts if a majority knows no later term. Then no other leader had acknowledged anything when the step began.
 async fn sample(service: &BackupService, request: SampleRequest) -> States {
-    let responses = ask_all(service, request, |mut client, request| async move {
-        client.sample(request).await
-    })
-    .await;
+    let responses = ask_all(service, request).await;
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for (node, response) in responses {
         for replica in response.replicas {

@@ -3,20 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_protocol::ApiError;
-use flotilla_protocol::internal::v1::archive_link_client::ArchiveLinkClient;
 use flotilla_protocol::internal::v1::{ProbeArchiveRequest, ProbeArchiveResponse};
-use flotilla_protocol::limits::CUT_BYTES_MAX;
+use flotilla_protocol::{ApiError, WireMessage};
 use flotilla_types::NodeId;
 use futures::future::join_all;
 use tokio::time::timeout;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::Response;
 
 use super::BackupService;
 use crate::core::call::LocalCall;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,29 +22,20 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const SPARE_DISK_BYTES: u64 = 2 << 30;
 
 /// The responses of this node and of all others that respond in time.
-pub(super) async fn ask_all<C, F>(
-    service: &BackupService,
-    call: C,
-    send: impl Fn(ArchiveLinkClient<Channel>, Request<C>) -> F + Sync,
-) -> BTreeMap<NodeId, C::Response>
+pub(super) async fn ask_all<C>(service: &BackupService, call: C) -> BTreeMap<NodeId, C::Response>
 where
-    C: LocalCall<Service = BackupService> + Copy + Sync,
-    F: Future<Output = Result<Response<C::Response>, Status>>,
+    C: LocalCall<Service = BackupService, Response: WireMessage> + WireMessage + Copy + Sync,
 {
-    let (node, send) = (&service.node, &send);
+    let node = &service.node;
     let ask = |peer| async move {
         if peer == node.id {
             return call.handle(service, Origin::default()).await;
         }
-        let client = ArchiveLinkClient::new(node.peers.channel(peer).await?)
-            .max_decoding_message_size(CUT_BYTES_MAX);
+        let channel = node.peers.channel(peer).await?;
         // This timeout would close the connection, which other calls share. So it is the longer one.
-        let response = send(
-            client,
-            Origin::ask_only(call, node.peers.cluster(), 2 * ASK_TIMEOUT),
-        )
-        .await;
-        response
+        let request = Origin::ask_only(call, node.peers.cluster(), 2 * ASK_TIMEOUT);
+        call_peer(channel, request)
+            .await
             .map(Response::into_inner)
             .map_err(|status| node.peers.failed_to_read(peer, &status))
     };
@@ -57,12 +46,7 @@ where
 }
 
 pub(crate) async fn probe_nodes(service: &BackupService) -> BTreeMap<NodeId, ProbeArchiveResponse> {
-    ask_all(
-        service,
-        ProbeArchiveRequest {},
-        |mut client, request| async move { client.probe_archive(request).await },
-    )
-    .await
+    ask_all(service, ProbeArchiveRequest {}).await
 }
 
 impl LocalCall for ProbeArchiveRequest {

@@ -3,17 +3,14 @@
 use std::fmt;
 
 use flotilla_batch::RecordBatch;
-use flotilla_protocol::v1::backups_client::BackupsClient;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_raft::{AppendError, Backup, Coordinator, Epochs, Partition};
+use flotilla_raft::{AppendError, Coordinator, Epochs, Partition};
 use flotilla_state::groups::{
     CoordinatorCommand, CoordinatorOutcome, CoordinatorRestore, RestoredOffsets,
 };
 use flotilla_state::metadata::{self, MetadataState, Restore, RestoreScope};
 use flotilla_state::partition::ArchiveCommand;
 use flotilla_types::{ErrorCode, NameError, Offset, PartitionIndex, Timestamp, TopicName};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::BackupService;
 use super::restore::{read_part, require_restore};
@@ -55,7 +52,7 @@ impl LocalCall for v1::LoadPartitionRequest {
             }
         }
         match node.room() {
-            RecordRoom::Free => Box::pin(call_leader(node, self, &origin)).await,
+            RecordRoom::Free => call_leader(node, self, &origin).await,
             RecordRoom::CatchingUp => Err(ApiError::new(
                 ErrorCode::Overloaded,
                 "the journal is full: retry the request",
@@ -103,7 +100,7 @@ impl LeaderCall for v1::LoadPartitionRequest {
                 Epochs::Current
             },
         );
-        Backup(partition)
+        partition
             .restore(Offset::new(self.from_offset), &batches, epochs)
             .await?;
         if let Some(cut) = self.end {
@@ -121,16 +118,9 @@ impl LeaderCall for v1::LoadPartitionRequest {
                     Vec::new()
                 },
             };
-            Backup(partition).end_restore(command).await?;
+            partition.end_restore(command).await?;
         }
         Ok(v1::RestoreStepResponse {})
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        BackupsClient::new(channel).load_partition(request).await
     }
 }
 
@@ -195,29 +185,19 @@ impl CoordinatorCall for v1::LoadCoordinatorRequest {
             )),
         }
     }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        BackupsClient::new(channel).load_coordinator(request).await
-    }
 }
 
 impl Coordinated for ByPosition {
-    const KIND: &'static str = "the groups in position";
-    type Client = Channel;
-
     fn parse(name: &str) -> Result<Self, NameError> {
         Ok(Self(name.to_owned()))
     }
 
-    fn name(&self) -> &str {
-        &self.0
+    fn kind(&self) -> &'static str {
+        "the groups in position"
     }
 
-    fn client(channel: Channel) -> Channel {
-        channel
+    fn name(&self) -> &str {
+        &self.0
     }
 
     fn coordinator_in<'a>(&self, metadata: &'a MetadataState) -> Option<&'a metadata::Partition> {

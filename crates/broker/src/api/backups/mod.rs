@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use flotilla_protocol::ApiError;
 use flotilla_types::ErrorCode;
+use futures::future::BoxFuture;
 
 pub(crate) use self::cut::take_cut;
 pub(crate) use self::link::probe_nodes;
@@ -38,8 +39,10 @@ impl ApiService for BackupService {
         &self.node
     }
 
-    async fn check_available(&self) -> Result<(), ApiError> {
-        let required = self.node.require_level(LEVEL, "backup format 2").await;
-        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    fn check_available(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            let required = self.node.require_level(LEVEL, "backup format 2").await;
+            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+        })
     }
 }

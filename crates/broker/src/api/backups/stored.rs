@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use flotilla_archive::Source;
 use flotilla_batch::RecordBatch;
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
-use flotilla_protocol::v1::backups_client::BackupsClient;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_raft::{Backup, Partition};
+use flotilla_raft::Partition;
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, TopicId};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout};
@@ -18,6 +16,7 @@ use crate::core::call::LocalCall;
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 use crate::core::router::{Forwarding, LeaderLocation};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -75,7 +74,7 @@ async fn read(
     // Only then does it know all aborts of the cut.
     let has_cut = |partition: &Partition| {
         !partition.lacks_records()
-            && Backup(partition).look(|_, applied| applied >= request.applied)
+            && partition.with_applied(|_, applied| applied >= request.applied)
     };
     if let Some(partition) = node.raft.partition(located.group).filter(has_cut) {
         return read_here(&partition, &request).await;
@@ -94,12 +93,9 @@ async fn read(
         LeaderLocation::Here(_) => Err(errors::no_leader(&located.name, located.index)),
         LeaderLocation::At(leader) => {
             let connection = node.peers.channel_for_fetch(leader).await?;
-            let mut client = BackupsClient::new(connection.channel.clone())
-                .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-            let response = client
-                .read_stored(origin.forward(request, node.peers.cluster(), 2 * TIMEOUT))
-                .await;
-            response
+            let request = origin.forward(request, node.peers.cluster(), 2 * TIMEOUT);
+            call_peer(connection.channel.clone(), request)
+                .await
                 .map(Response::into_inner)
                 .map_err(|status| node.peers.failed_to_read(leader, &status))
         }
@@ -110,8 +106,8 @@ async fn read_here(
     partition: &Partition,
     request: &v1::ReadStoredRequest,
 ) -> Result<v1::ReadStoredResponse, ApiError> {
-    let read = Backup(partition)
-        .read(Offset::new(request.offset)..Offset::new(request.end_offset))
+    let read = partition
+        .read_committed_batches(Offset::new(request.offset)..Offset::new(request.end_offset))
         .await;
     let read = read.map_err(errors::from_read)?;
     let was_open = |batch: &RecordBatch| {

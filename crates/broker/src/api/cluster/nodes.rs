@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
 use flotilla_types::NodeId;
 use futures::future::join_all;
 
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 
 /// Less than the time in which a client tries another node.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -45,12 +44,10 @@ async fn ask(
     peer: NodeId,
     request: v1::DescribeNodesRequest,
 ) -> Option<v1::NodeReport> {
-    let mut client = ClusterAdminClient::new(node.peers.channel(peer).await.ok()?)
-        .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+    let channel = node.peers.channel(peer).await.ok()?;
     let asked_at = node.own_time().as_millis();
-    let response = client
-        .describe_nodes(Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT))
-        .await;
+    let request = Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT);
+    let response = call_peer(channel, request).await;
     let mut report = response
         .map_err(|status| node.peers.failed_to_read(peer, &status))
         .ok()?

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_protocol::internal::v1::{ReportReplicationRequest, ReportReplicationResponse};
+use flotilla_protocol::internal::v1::ReportReplicationRequest;
 use flotilla_protocol::v1::group_replication::Subject;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
@@ -24,7 +24,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Call for v1::DescribeReplicationRequest {
     type Service = ClusterService;
-    type Response = v1::DescribeReplicationResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -93,7 +92,6 @@ impl LocalCall for v1::DescribeReplicationRequest {
 
 impl Call for v1::ListLaggingReplicasRequest {
     type Service = ClusterService;
-    type Response = v1::ListLaggingReplicasResponse;
     type Route = Local;
 
     /// `Describe` on each topic.
@@ -130,7 +128,6 @@ impl LocalCall for v1::ListLaggingReplicasRequest {
 
 impl Call for ReportReplicationRequest {
     type Service = MetadataLinkService;
-    type Response = ReportReplicationResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -3,7 +3,6 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{Leadership, Partition};
 use flotilla_state::access::{AccessAction, Resource};
@@ -21,6 +20,7 @@ use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
 
 /// Timeout for a leadership transfer, including the search for the leader.
@@ -89,9 +89,8 @@ impl ClusterService {
         let channel = self.node.peers.channel(leader).await?;
         let timeout = deadline.saturating_duration_since(Instant::now());
         let request = origin.forward(request, self.node.peers.cluster(), timeout);
-        let mut client = ClusterAdminClient::new(channel);
         // Succeeds if the node already leads, so the call is idempotent.
-        let response = client.transfer_leader(request).await;
+        let response = call_peer(channel, request).await;
         let response =
             response.map_err(|status| self.node.peers.failed_to_read(leader, &status))?;
         response.into_inner().leader.ok_or_else(leader_unknown)
@@ -113,7 +112,6 @@ impl ApiService for ClusterService {
 
 impl Call for v1::DescribeClusterRequest {
     type Service = ClusterService;
-    type Response = v1::DescribeClusterResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -171,7 +169,6 @@ impl LocalCall for v1::DescribeClusterRequest {
 
 impl Call for v1::DescribeNodesRequest {
     type Service = ClusterService;
-    type Response = v1::DescribeNodesResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -200,7 +197,6 @@ impl LocalCall for v1::DescribeNodesRequest {
 
 impl Call for v1::TransferLeaderRequest {
     type Service = ClusterService;
-    type Response = v1::TransferLeaderResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -229,7 +225,6 @@ impl LocalCall for v1::TransferLeaderRequest {
 
 impl Call for v1::ChangePlacementRequest {
     type Service = ClusterService;
-    type Response = v1::ChangePlacementResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::cluster_admin_client::ClusterAdminClient;
 use flotilla_raft::Partition;
 use flotilla_state::metadata::{self, MetadataState};
 use flotilla_types::{NodeId, Offset, PartitionId, RaftGroupId, TopicId};
@@ -17,6 +15,7 @@ use super::service::leader_message;
 use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 
 /// Timeout for another node to report its state.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -143,9 +142,7 @@ async fn ask_for_statuses(node: &Node, peer: NodeId) -> Option<Vec<v1::Partition
     let channel = node.peers.channel(peer).await.ok()?;
     let request = v1::DescribeClusterRequest::default();
     let request = Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT);
-    let mut client =
-        ClusterAdminClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-    match client.describe_cluster(request).await {
+    match call_peer(channel, request).await {
         Ok(response) => Some(response.into_inner().partitions),
         Err(status) => {
             let error = node.peers.failed_to_read(peer, &status);

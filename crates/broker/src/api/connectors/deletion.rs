@@ -121,7 +121,6 @@ pub(super) async fn remove(
 
 impl Call for v1::DropKeptSlotRequest {
     type Service = ConnectorService;
-    type Response = v1::DropKeptSlotResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -26,7 +26,6 @@ const REQUEST: &str = "offset";
 
 impl Call for v1::DescribeConnectorOffsetRequest {
     type Service = ConnectorService;
-    type Response = v1::DescribeConnectorOffsetResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -65,7 +64,6 @@ impl LocalCall for v1::DescribeConnectorOffsetRequest {
 
 impl Call for v1::SetConnectorOffsetRequest {
     type Service = ConnectorService;
-    type Response = v1::SetConnectorOffsetResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

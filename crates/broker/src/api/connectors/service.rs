@@ -78,7 +78,6 @@ impl ApiService for ConnectorService {
 
 impl Call for v1::CreateConnectorRequest {
     type Service = ConnectorService;
-    type Response = v1::CreateConnectorResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -114,7 +113,6 @@ impl LocalCall for v1::CreateConnectorRequest {
 
 impl Call for v1::AlterConnectorRequest {
     type Service = ConnectorService;
-    type Response = v1::AlterConnectorResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -148,7 +146,6 @@ impl LocalCall for v1::AlterConnectorRequest {
 
 impl Call for v1::DeleteConnectorRequest {
     type Service = ConnectorService;
-    type Response = v1::DeleteConnectorResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -177,7 +174,6 @@ impl LocalCall for v1::DeleteConnectorRequest {
 
 impl Call for v1::ListConnectorsRequest {
     type Service = ConnectorService;
-    type Response = v1::ListConnectorsResponse;
     type Route = Local;
 
     /// The response has only the connectors that the caller may describe.
@@ -219,7 +215,6 @@ impl LocalCall for v1::ListConnectorsRequest {
 
 impl Call for v1::RequestConnectorRequest {
     type Service = ConnectorService;
-    type Response = v1::RequestConnectorResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -254,7 +249,6 @@ impl LocalCall for v1::RequestConnectorRequest {
 
 impl Call for v1::FinishConnectorRequestRequest {
     type Service = ConnectorService;
-    type Response = v1::FinishConnectorRequestResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -280,7 +274,6 @@ impl LocalCall for v1::FinishConnectorRequestRequest {
 
 impl Call for v1::WatchConnectorsRequest {
     type Service = ConnectorService;
-    type Response = v1::WatchConnectorsResponse;
     type Route = Local;
 
     /// The response has only the connectors that the caller may describe. Only nodes get their secrets.
@@ -326,7 +319,6 @@ impl LocalCall for v1::WatchConnectorsRequest {
 
 impl Call for v1::DiagnoseConnectorRequest {
     type Service = ConnectorService;
-    type Response = v1::DiagnoseConnectorResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -19,7 +19,6 @@ const REPLY_TIMEOUT_MS: u32 = 25_000;
 
 impl Call for v1::StartVerificationRequest {
     type Service = ConnectorService;
-    type Response = v1::StartVerificationResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -81,7 +80,6 @@ impl LocalCall for v1::StartVerificationRequest {
 
 impl Call for v1::GetVerificationRequest {
     type Service = ConnectorService;
-    type Response = v1::GetVerificationResponse;
     type Route = Local;
 
     /// The response has only the keys of topics that the caller may consume.
@@ -109,7 +107,6 @@ impl LocalCall for v1::GetVerificationRequest {
 
 impl Call for v1::CancelVerificationRequest {
     type Service = ConnectorService;
-    type Response = v1::CancelVerificationResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use flotilla_protocol::limits::OFFSET_COMMITS_PER_REQUEST_MAX;
 use flotilla_protocol::services::{service_of_group, service_of_inbox};
-use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, v1};
 use flotilla_raft::{Coordinator, Isolation};
 use flotilla_state::access::{AccessAction, Resource};
@@ -16,8 +15,6 @@ use flotilla_types::{
 };
 use futures::StreamExt;
 use tokio::time::{Instant, timeout_at};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::membership::propose;
 use super::service::GroupService;
@@ -37,8 +34,9 @@ const CHECKS_MAX: usize = 64;
 
 impl Call for v1::CommitOffsetsRequest {
     type Service = GroupService;
-    type Response = v1::CommitOffsetsResponse;
     type Route = ToCoordinator;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     /// Each offset also needs `Consume` on its topic.
     fn access(&self) -> Access<'_> {
@@ -138,13 +136,6 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
         Ok(v1::CommitOffsetsResponse {
             outcomes: outcomes.collect(),
         })
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.commit_offsets(request).await
     }
 }
 

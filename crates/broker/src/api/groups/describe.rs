@@ -2,14 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{CoordinatorCommand, Group};
 use flotilla_types::GroupId;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::Response;
 
 use super::kafka::summary;
 use super::membership::propose;
@@ -18,14 +16,13 @@ use super::service::GroupService;
 use super::topic_access::hidden;
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
-use crate::core::coordinators::{Coordinated, Listed, Listing};
+use crate::core::coordinators::{Listed, Listing};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
 impl Call for v1::GetCommittedOffsetsRequest {
     type Service = GroupService;
-    type Response = v1::GetCommittedOffsetsResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -77,18 +74,10 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
         offsets.retain(|offset| !hidden.contains(&offset.topic));
         Ok(v1::GetCommittedOffsetsResponse { offsets })
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.get_committed_offsets(request).await
-    }
 }
 
 impl Call for v1::DescribeGroupRequest {
     type Service = GroupService;
-    type Response = v1::DescribeGroupResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -136,18 +125,10 @@ impl CoordinatorCall for v1::DescribeGroupRequest {
         }
         Ok(described)
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.describe_group(request).await
-    }
 }
 
 impl Call for v1::DeleteGroupRequest {
     type Service = GroupService;
-    type Response = v1::DeleteGroupResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -181,13 +162,6 @@ impl CoordinatorCall for v1::DeleteGroupRequest {
         tracing::info!(%group, "consumer group deleted");
         Ok(v1::DeleteGroupResponse {})
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.delete_group(request).await
-    }
 }
 
 pub(super) fn look<T>(
@@ -212,20 +186,12 @@ impl Listing for v1::GroupSummary {
         }))
     }
 
-    fn request() -> Self::Request {
-        v1::ListGroupsRequest {}
-    }
-
-    async fn ask(
-        request: Request<Self::Request>,
-        channel: Channel,
-    ) -> Result<Listed<Self>, Status> {
-        let mut client = GroupId::client(channel);
-        let response = client.list_groups(request).await?.into_inner();
-        Ok(Listed {
+    fn read(response: Response<v1::ListGroupsResponse>) -> Listed<Self> {
+        let response = response.into_inner();
+        Listed {
             parts: response.groups,
             coordinators: response.coordinators as usize,
-        })
+        }
     }
 }
 

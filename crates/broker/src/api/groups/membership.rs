@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use flotilla_protocol::limits::{SUBSCRIPTION_PATTERN_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX};
-use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
@@ -14,8 +13,6 @@ use flotilla_types::limits::SESSION_TIMEOUT_MS_MAX;
 use flotilla_types::{GroupId, MemberId, TopicName};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::messages::{assignment_message, knows_topics_of, read_held};
 use super::pattern_rights::note_caller;
@@ -34,8 +31,9 @@ use crate::core::origin::Origin;
 
 impl Call for v1::JoinGroupRequest {
     type Service = GroupService;
-    type Response = v1::JoinGroupResponse;
     type Route = ToCoordinator;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     /// A pattern matches only the topics that the caller may consume.
     fn access(&self) -> Access<'_> {
@@ -94,19 +92,13 @@ impl CoordinatorCall for v1::JoinGroupRequest {
             assignment: Some(assignment_of(node, coordinator, &group, &member)?),
         })
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.join_group(request).await
-    }
 }
 
 impl Call for v1::HeartbeatRequest {
     type Service = GroupService;
-    type Response = v1::HeartbeatResponse;
     type Route = ToCoordinator;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
@@ -172,19 +164,13 @@ impl CoordinatorCall for v1::HeartbeatRequest {
             wait_for_change(node, coordinator, &mut changes, deadline).await?;
         }
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.heartbeat(request).await
-    }
 }
 
 impl Call for v1::LeaveGroupRequest {
     type Service = GroupService;
-    type Response = v1::LeaveGroupResponse;
     type Route = ToCoordinator;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Consume, Resource::Group(&self.group_id))
@@ -214,13 +200,6 @@ impl CoordinatorCall for v1::LeaveGroupRequest {
         let member = MemberId::parse(&self.member_id)?;
         leave(node, &service.sessions, coordinator, &group, &member).await?;
         Ok(v1::LeaveGroupResponse {})
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ConsumerGroupsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.leave_group(request).await
     }
 }
 

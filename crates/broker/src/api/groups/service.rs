@@ -31,7 +31,6 @@ impl ApiService for GroupService {
 
 impl Call for v1::ListGroupsRequest {
     type Service = GroupService;
-    type Response = v1::ListGroupsResponse;
     type Route = Local;
 
     /// The response has only the groups that the caller may describe.

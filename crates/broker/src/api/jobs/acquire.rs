@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
-use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
@@ -11,8 +10,6 @@ use flotilla_state::groups::{JobCommand, JobOutcome};
 use flotilla_types::{ErrorCode, FencingToken, JobName, MemberId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::ownership::{propose, session_of};
 use super::service::JobService;
@@ -28,7 +25,6 @@ use crate::core::origin::Origin;
 
 impl Call for v1::AcquireJobRequest {
     type Service = JobService;
-    type Response = v1::AcquireJobResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -93,13 +89,6 @@ impl CoordinatorCall for v1::AcquireJobRequest {
             token: FencingToken::of_coordinator(number, count).get(),
             session_timeout_ms,
         })
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.acquire_job(request).await
     }
 }
 

@@ -5,12 +5,11 @@ use flotilla_protocol::v1;
 use flotilla_raft::Coordinator;
 use flotilla_state::groups::{Job, JobOwner};
 use flotilla_types::{FencingToken, JobName};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::Response;
 
 use super::token::number_of;
 use crate::api::sessions::Sessions;
-use crate::core::coordinators::{Coordinated, Listed, Listing};
+use crate::core::coordinators::{Listed, Listing};
 use crate::core::node::Node;
 
 impl Listing for v1::Job {
@@ -37,26 +36,16 @@ impl Listing for v1::Job {
         Some(jobs)
     }
 
-    fn request() -> Self::Request {
-        v1::ListJobsRequest {}
-    }
-
-    async fn ask(
-        request: Request<Self::Request>,
-        channel: Channel,
-    ) -> Result<Listed<Self>, Status> {
-        let response = JobName::client(channel).list_jobs(request).await?;
-        Ok(Listed::read(response, |response| response.jobs))
+    fn read(response: Response<v1::ListJobsResponse>) -> Listed<Self> {
+        Listed::read(response, |response| response.jobs)
     }
 }
 
 /// By name.
-pub(super) fn list_response(listed: Listed<v1::Job>) -> Response<v1::ListJobsResponse> {
-    listed.into_response(|mut jobs| {
-        jobs.sort_by(|a, b| a.name.cmp(&b.name));
-        jobs.dedup_by(|a, b| a.name == b.name);
-        v1::ListJobsResponse { jobs }
-    })
+pub(super) fn list_response(mut jobs: Vec<v1::Job>) -> v1::ListJobsResponse {
+    jobs.sort_by(|a, b| a.name.cmp(&b.name));
+    jobs.dedup_by(|a, b| a.name == b.name);
+    v1::ListJobsResponse { jobs }
 }
 
 fn job_message(name: &JobName, job: &Job, token: FencingToken, report: Option<Bytes>) -> v1::Job {

@@ -1,13 +1,10 @@
 //! Renews and releases job ownerships.
 
-use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, JobCommand, JobOutcome};
 use flotilla_types::{FencingToken, JobName, MemberId};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::service::JobService;
 use super::token::number_of;
@@ -20,8 +17,9 @@ use crate::limits::JOB_REPORT_BYTES_MAX;
 
 impl Call for v1::RenewJobRequest {
     type Service = JobService;
-    type Response = v1::RenewJobResponse;
     type Route = ToCoordinator;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Own, Resource::Job(&self.job))
@@ -69,19 +67,13 @@ impl CoordinatorCall for v1::RenewJobRequest {
         }
         Ok(v1::RenewJobResponse {})
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.renew_job(request).await
-    }
 }
 
 impl Call for v1::ReleaseJobRequest {
     type Service = JobService;
-    type Response = v1::ReleaseJobResponse;
     type Route = ToCoordinator;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Own, Resource::Job(&self.job))
@@ -124,13 +116,6 @@ impl CoordinatorCall for v1::ReleaseJobRequest {
             tracing::info!(%job, %owner, "job released");
         }
         Ok(v1::ReleaseJobResponse {})
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.release_job(request).await
     }
 }
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_protocol::limits::JOB_WAIT_MS_MAX;
-use flotilla_protocol::v1::jobs_client::JobsClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
@@ -17,8 +16,6 @@ use flotilla_types::{ErrorCode, FencingToken, JobName, MemberId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::timeout;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::ownership::{is_ours, session_of};
 use super::service::JobService;
@@ -151,7 +148,6 @@ fn check_bytes(what: &str, bytes: &Bytes, bytes_max: usize) -> Result<(), ApiErr
 
 impl Call for v1::AskOwnerRequest {
     type Service = JobService;
-    type Response = v1::AskOwnerResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -199,18 +195,10 @@ impl CoordinatorCall for v1::AskOwnerRequest {
         };
         Ok(v1::AskOwnerResponse { answer: reply })
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.ask_owner(request).await
-    }
 }
 
 impl Call for v1::TakeQuestionsRequest {
     type Service = JobService;
-    type Response = v1::TakeQuestionsResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -261,19 +249,13 @@ impl CoordinatorCall for v1::TakeQuestionsRequest {
             questions: taken.unwrap_or_default(),
         })
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.take_questions(request).await
-    }
 }
 
 impl Call for v1::AnswerQuestionRequest {
     type Service = JobService;
-    type Response = v1::AnswerQuestionResponse;
     type Route = ToCoordinator;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Own, Resource::Job(&self.job))
@@ -303,12 +285,5 @@ impl CoordinatorCall for v1::AnswerQuestionRequest {
         check_bytes("the answer", &self.answer, JOB_RESPONSE_BYTES_MAX)?;
         service.questions.reply(&job, self.number, self.answer);
         Ok(v1::AnswerQuestionResponse {})
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: JobsClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.answer_question(request).await
     }
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use flotilla_protocol::{ApiError, InternalUse, v1};
 use flotilla_state::access::Resource;
-use tonic::Response;
 
 use super::list::list_response;
 use super::questions::Questions;
@@ -43,7 +42,6 @@ impl ApiService for JobService {
 
 impl Call for v1::ListJobsRequest {
     type Service = JobService;
-    type Response = Response<v1::ListJobsResponse>;
     type Route = Local;
 
     /// The response has only the jobs that the caller may describe.
@@ -74,6 +72,6 @@ impl LocalCall for v1::ListJobsRequest {
                 }
             }
         }
-        Ok(list_response(listed))
+        Ok(list_response(listed.parts))
     }
 }

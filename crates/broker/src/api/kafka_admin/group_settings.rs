@@ -42,7 +42,6 @@ pub(crate) fn heartbeat_interval_ms(state: &MetadataState, group: &GroupId) -> O
 
 impl Call for internal::ListGroupSettingsRequest {
     type Service = KafkaAdminService;
-    type Response = internal::ListGroupSettingsResponse;
     type Route = Local;
 
     /// `Describe` on each group.
@@ -83,7 +82,6 @@ impl LocalCall for internal::ListGroupSettingsRequest {
 
 impl Call for internal::ConfigureGroupRequest {
     type Service = KafkaAdminService;
-    type Response = internal::ConfigureGroupResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

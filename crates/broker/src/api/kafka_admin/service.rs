@@ -59,7 +59,6 @@ impl ApiService for KafkaAdminService {
 
 impl Call for internal::GetMetadataVersionRequest {
     type Service = KafkaAdminService;
-    type Response = internal::GetMetadataVersionResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -22,7 +22,6 @@ const NO_SECRET: KeyHash = KeyHash::new([0; 32]);
 
 impl Call for internal::ListScramUsersRequest {
     type Service = KafkaAdminService;
-    type Response = internal::ListScramUsersResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -51,7 +50,6 @@ impl LocalCall for internal::ListScramUsersRequest {
 
 impl Call for internal::ChangePasswordRequest {
     type Service = KafkaAdminService;
-    type Response = internal::ChangePasswordResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -32,4 +32,5 @@ mod subscriptions_test;
 mod wanted;
 mod work;
 
+pub(crate) use parts::ManifestParts;
 pub(crate) use service::ManifestService;

@@ -1,19 +1,26 @@
 //! `ApplyManifestInParts`: receives a manifest that exceeds the size of one message.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::MANIFEST_BYTES_MAX;
 use flotilla_protocol::v1::manifest_part::Part;
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, Method, Rpc, serve_manifest_parts, v1};
 use flotilla_state::access::Resource;
 use flotilla_types::ErrorCode;
+use futures::TryFutureExt;
 use tokio::time::timeout;
-use tonic::Streaming;
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic::{Request, Streaming};
+use tower::service_fn;
 
 use super::ManifestService;
 use super::wanted::invalid;
 use crate::core::audit::Change;
-use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::call::{
+    Access, ApiService, Audit, Call, Local, LocalCall, StreamingCall, dispatch_stream,
+};
 use crate::core::origin::Origin;
 
 /// Timeout for receiving all parts. Other large manifests wait meanwhile.
@@ -25,15 +32,30 @@ pub(crate) struct AppliedParts {
     is_dry_run: bool,
 }
 
-impl From<AppliedParts> for tonic::Response<v1::ApplyManifestResponse> {
-    fn from(applied: AppliedParts) -> Self {
-        Self::new(applied.response)
+/// The call `ApplyManifestInParts`.
+pub(crate) struct ManifestParts(Streaming<v1::ManifestPart>);
+
+impl Rpc for ManifestParts {
+    type Response = AppliedParts;
+
+    const METHOD: Method = Method::APPLY_MANIFEST_IN_PARTS;
+}
+
+impl StreamingCall for ManifestParts {
+    async fn serve(
+        service: Arc<ManifestService>,
+        request: http::Request<Body>,
+    ) -> http::Response<Body> {
+        let handler = service_fn(|request: Request<_>| {
+            let applied = dispatch_stream(Arc::clone(&service), request.map(Self));
+            applied.map_ok(|response| response.map(|applied| applied.response))
+        });
+        serve_manifest_parts(handler, request).await
     }
 }
 
-impl Call for Streaming<v1::ManifestPart> {
+impl Call for ManifestParts {
     type Service = ManifestService;
-    type Response = AppliedParts;
     type Route = Local;
 
     /// The same as for `ApplyManifest`. A caller without any rule is refused before the second part is read.
@@ -51,13 +73,13 @@ impl Call for Streaming<v1::ManifestPart> {
     }
 }
 
-impl LocalCall for Streaming<v1::ManifestPart> {
+impl LocalCall for ManifestParts {
     async fn handle(
         mut self,
         service: &ManifestService,
         origin: Origin,
     ) -> Result<AppliedParts, ApiError> {
-        let first = timeout(RECEIVE_TIMEOUT, next_part(&mut self)).await;
+        let first = timeout(RECEIVE_TIMEOUT, next_part(&mut self.0)).await;
         let Part::Request(mut request) = first.map_err(|_| too_slow())?? else {
             return Err(invalid("the first part of a manifest must be the request"));
         };
@@ -65,7 +87,7 @@ impl LocalCall for Streaming<v1::ManifestPart> {
         // The semaphore is never closed.
         let _turn = service.receiving.acquire().await;
         if let Some(manifest) = &mut request.manifest {
-            let received = timeout(RECEIVE_TIMEOUT, receive_rest(&mut self, manifest)).await;
+            let received = timeout(RECEIVE_TIMEOUT, receive_rest(&mut self.0, manifest)).await;
             received.map_err(|_| too_slow())??;
         }
         let is_dry_run = request.dry_run;

@@ -315,7 +315,6 @@ impl ApiService for ManifestService {
 
 impl Call for v1::ExportManifestRequest {
     type Service = ManifestService;
-    type Response = v1::ExportManifestResponse;
     type Route = Local;
 
     /// The response has only what the caller may describe.
@@ -353,7 +352,6 @@ impl LocalCall for v1::ExportManifestRequest {
 
 impl Call for v1::ApplyManifestRequest {
     type Service = ManifestService;
-    type Response = v1::ApplyManifestResponse;
     type Route = Local;
 
     /// `Describe` on everything in the manifest, and for each change what its own call needs.

@@ -64,7 +64,6 @@ impl ApiService for MetadataLinkService {
 
 impl Call for ProposeRequest {
     type Service = MetadataLinkService;
-    type Response = ProposeResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -126,7 +125,6 @@ impl LocalCall for ProposeRequest {
 
 impl Call for GetVersionRequest {
     type Service = MetadataLinkService;
-    type Response = GetVersionResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -77,7 +77,6 @@ impl ApiService for MetadataService {
 
 impl Call for v1::GetMetadataRequest {
     type Service = MetadataService;
-    type Response = v1::GetMetadataResponse;
     type Route = Local;
 
     /// A client connects with this call, also to ask why the node waits.
@@ -118,7 +117,6 @@ impl LocalCall for v1::GetMetadataRequest {
 
 impl Call for v1::AllocateProducerIdRequest {
     type Service = MetadataService;
-    type Response = v1::AllocateProducerIdResponse;
     type Route = Local;
 
     const CHECKS_CLUSTER: bool = false;

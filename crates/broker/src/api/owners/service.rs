@@ -83,7 +83,6 @@ impl ApiService for OwnerService {
 
 impl Call for v1::SetOwnerRequest {
     type Service = OwnerService;
-    type Response = v1::SetOwnerResponse;
     type Route = Local;
 
     /// To name an owner is to act with its rights, which only those may do who can grant rights.
@@ -120,7 +119,6 @@ impl LocalCall for v1::SetOwnerRequest {
 
 impl Call for v1::PreviewAccessChangeRequest {
     type Service = OwnerService;
-    type Response = v1::PreviewAccessChangeResponse;
     type Route = Local;
 
     /// The response names the work of all teams, and tells which secrets exist.

@@ -1,13 +1,10 @@
 //! Lists the producers that a partition remembers, with their open transactions.
 
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::producers_client::ProducersClient;
 use flotilla_raft::{AppendError, Ends, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::partition::ProducerSummary;
 use flotilla_types::{PartitionIndex, ProducerId, Sequence};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::ProducerService;
 use crate::core::call::{Access, Audit, Call, LeaderCall, ToPartitionLeader};
@@ -15,7 +12,6 @@ use crate::core::node::Node;
 
 impl Call for v1::DescribeProducersRequest {
     type Service = ProducerService;
-    type Response = v1::DescribeProducersResponse;
     type Route = ToPartitionLeader;
 
     fn access(&self) -> Access<'_> {
@@ -50,15 +46,6 @@ impl LeaderCall for v1::DescribeProducersRequest {
             last_stable_offset: ends.stable.get(),
             high_watermark: ends.high_watermark.get(),
         })
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        ProducersClient::new(channel)
-            .describe_producers(request)
-            .await
     }
 }
 

@@ -1,13 +1,10 @@
 //! Stores the marker of a transaction in a partition, at its leader.
 
 use flotilla_protocol::ApiError;
-use flotilla_protocol::internal::v1::marker_link_client::MarkerLinkClient;
 use flotilla_protocol::internal::v1::{StoreMarkerRequest, StoreMarkerResponse};
 use flotilla_raft::{AppendError, Partition, ProposeError};
 use flotilla_state::transaction::{Marker, TransactionNumber, Verdict};
 use flotilla_types::{PartitionIndex, ProducerEpoch, ProducerId, TopicId};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::ProducerService;
 use crate::core::call::{Access, Audit, Call, LeaderCall, ToPartitionLeader, call_leader};
@@ -29,7 +26,7 @@ pub(crate) async fn store_marker(
     let Some(request) = request else {
         return Ok(());
     };
-    match Box::pin(call_leader(node, request, &Origin::default())).await {
+    match call_leader(node, request, &Origin::default()).await {
         Err(_) if node.state().topic(topic).is_none() => Ok(()),
         stored => stored.map(drop),
     }
@@ -57,7 +54,6 @@ fn request_for(
 
 impl Call for StoreMarkerRequest {
     type Service = ProducerService;
-    type Response = StoreMarkerResponse;
     type Route = ToPartitionLeader;
 
     fn access(&self) -> Access<'_> {
@@ -104,12 +100,5 @@ impl LeaderCall for StoreMarkerRequest {
         };
         partition.end_transaction(marker, node.now()).await?;
         Ok(StoreMarkerResponse {})
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        MarkerLinkClient::new(channel).store_marker(request).await
     }
 }

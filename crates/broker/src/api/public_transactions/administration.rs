@@ -5,7 +5,6 @@ use flotilla_protocol::internal::v1::{TransactionRefusal, TransactionState};
 use flotilla_protocol::{ApiError, ErrorReason, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, Timestamp};
-use tonic::Response;
 
 use super::PublicTransactionService;
 use super::producer::{indefinite, public_producer};
@@ -17,7 +16,6 @@ use crate::core::origin::Origin;
 
 impl Call for v1::ListTransactionsRequest {
     type Service = PublicTransactionService;
-    type Response = Response<v1::ListTransactionsResponse>;
     type Route = Local;
 
     /// The response has only the transactional ids that the caller may describe.
@@ -38,7 +36,7 @@ impl LocalCall for v1::ListTransactionsRequest {
     ) -> Result<Self::Response, ApiError> {
         // `doctor` and the console also ask during an upgrade, and must not wait for it.
         if check_support(&service.node).is_err() {
-            return Ok(Response::new(v1::ListTransactionsResponse::default()));
+            return Ok(v1::ListTransactionsResponse::default());
         }
         let list = internal::ListTransactionsRequest {
             id_pattern: String::new(),
@@ -46,19 +44,16 @@ impl LocalCall for v1::ListTransactionsRequest {
         };
         let listed = service.ask(list, &origin).await?;
         let now = service.node.now();
-        Ok(listed.map(|listed| {
-            let all = listed.transactions.into_iter();
-            let wanted = all.filter(|one| self.include_finished || one.number.is_some());
-            v1::ListTransactionsResponse {
-                transactions: wanted.map(|one| public_summary(one, now)).collect(),
-            }
-        }))
+        let all = listed.transactions.into_iter();
+        let wanted = all.filter(|one| self.include_finished || one.number.is_some());
+        Ok(v1::ListTransactionsResponse {
+            transactions: wanted.map(|one| public_summary(one, now)).collect(),
+        })
     }
 }
 
 impl Call for v1::DescribeTransactionRequest {
     type Service = PublicTransactionService;
-    type Response = v1::DescribeTransactionResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -102,7 +97,6 @@ impl LocalCall for v1::DescribeTransactionRequest {
 
 impl Call for v1::AbortTransactionRequest {
     type Service = PublicTransactionService;
-    type Response = v1::AbortTransactionResponse;
     type Route = Local;
 
     /// The same as for `InitProducer`, which also aborts.

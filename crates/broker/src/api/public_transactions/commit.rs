@@ -50,7 +50,6 @@ struct Attempt {
 
 impl Call for v1::CommitRequest {
     type Service = PublicTransactionService;
-    type Response = v1::CommitResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -46,7 +46,7 @@ impl PublicTransactionService {
         origin: &Origin,
     ) -> Result<C::Response, ApiError> {
         self.coordinators.require_support().await?;
-        Box::pin(route(&*self.coordinators, call, origin.clone())).await
+        route(&*self.coordinators, call, origin.clone()).await
     }
 }
 

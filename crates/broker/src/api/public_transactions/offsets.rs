@@ -18,7 +18,6 @@ use crate::core::origin::Origin;
 
 impl Call for v1::AddOffsetsRequest {
     type Service = PublicTransactionService;
-    type Response = v1::AddOffsetsResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

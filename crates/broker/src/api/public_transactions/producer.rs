@@ -16,7 +16,6 @@ use crate::limits::TRANSACTION_TIMEOUT_MS_DEFAULT;
 
 impl Call for v1::InitProducerRequest {
     type Service = PublicTransactionService;
-    type Response = v1::InitProducerResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -57,7 +56,6 @@ impl LocalCall for v1::InitProducerRequest {
 
 impl Call for v1::EndTransactionRequest {
     type Service = PublicTransactionService;
-    type Response = v1::EndTransactionResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

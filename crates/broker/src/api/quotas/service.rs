@@ -44,8 +44,9 @@ impl ApiService for QuotaService {
 
 impl Call for v1::ListQuotasRequest {
     type Service = QuotaService;
-    type Response = v1::ListQuotasResponse;
     type Route = Local;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     /// Without `Describe` on access, the response has only the quotas that apply to the caller.
     fn access(&self) -> Access<'_> {
@@ -78,8 +79,9 @@ impl LocalCall for v1::ListQuotasRequest {
 
 impl Call for v1::ChangeQuotasRequest {
     type Service = QuotaService;
-    type Response = v1::ChangeQuotasResponse;
     type Route = Local;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Alter, Resource::Access)

@@ -1,7 +1,7 @@
 //! The calls that say what a principal uses.
 
 use flotilla_config::{QuotaKind, QuotaLimits, QuotaSubject};
-use flotilla_protocol::internal::v1::{ReportUsageRequest, ReportUsageResponse};
+use flotilla_protocol::internal::v1::ReportUsageRequest;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::Principal;
@@ -17,8 +17,9 @@ use crate::core::{errors, majority};
 
 impl Call for v1::DescribeQuotaUsageRequest {
     type Service = QuotaService;
-    type Response = v1::DescribeQuotaUsageResponse;
     type Route = Local;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     /// `Describe` on access, unless the request is about the caller.
     fn access(&self) -> Access<'_> {
@@ -111,7 +112,6 @@ async fn describe(node: &Node, principal: &Principal) -> v1::DescribeQuotaUsageR
 
 impl Call for ReportUsageRequest {
     type Service = QuotaService;
-    type Response = ReportUsageResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -1,13 +1,12 @@
 //! Fences earlier owners of a job at a partition, before the producer of the current owner appends there.
 
-use flotilla_protocol::ApiError;
-use flotilla_protocol::v1::produce_client::ProduceClient;
+use bytes::Bytes;
 use flotilla_protocol::v1::{self, FenceProducerResponse};
+use flotilla_protocol::{ApiError, Method, Rpc, WireMessage};
 use flotilla_raft::{AppendError, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, FencingToken, JobName, PartitionIndex};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
 use super::produce::ProduceService;
 use crate::core::call::{Access, Audit, Call, LeaderCall, ToPartitionLeader};
@@ -34,9 +33,24 @@ impl Fence {
     }
 }
 
+impl Rpc for Fence {
+    type Response = FenceProducerResponse;
+
+    const METHOD: Method = v1::FenceProducerRequest::METHOD;
+}
+
+impl WireMessage for Fence {
+    fn to_bytes(&self) -> Bytes {
+        self.request.to_bytes()
+    }
+
+    fn from_bytes(bytes: Bytes) -> Result<Self, Status> {
+        Ok(Self::read(v1::FenceProducerRequest::from_bytes(bytes)?)?)
+    }
+}
+
 impl Call for Fence {
     type Service = ProduceService;
-    type Response = FenceProducerResponse;
     type Route = ToPartitionLeader;
 
     fn access(&self) -> Access<'_> {
@@ -76,16 +90,5 @@ impl LeaderCall for Fence {
             producer_epoch: fenced.epoch.get().into(),
             source_position: fenced.position.map(|position| position.as_bytes().clone()),
         })
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        let request = request.map(|fence| v1::FenceProducerRequest {
-            no_forward: false,
-            ..fence.request
-        });
-        ProduceClient::new(channel).fence_producer(request).await
     }
 }

@@ -12,13 +12,17 @@ use std::time::Duration;
 use flotilla_local::{PartitionReader, ReadTarget};
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::fetch_client::FetchClient;
-use flotilla_protocol::{ApiError, OffsetRange, OffsetSpec, v1};
+use flotilla_protocol::{
+    ApiError, Method, OffsetRange, OffsetSpec, Rpc, fetch_response, receive_fetch, v1,
+};
 use flotilla_raft::{Ends, Isolation, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, Offset, Principal, TopicName};
 use futures::{Stream, StreamExt, TryStreamExt};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http;
 
 use super::fetch_request::FetchOptions;
 use super::list_offsets::{Wanted, list_offsets, offset_at_leader, offset_in};
@@ -27,7 +31,9 @@ use super::paced::PacedFetch;
 use super::plain_responses::PlainResponses;
 use super::reader::{LocalReader, Reader, Span};
 use super::relay::relay;
-use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::call::{
+    Access, ApiService, Audit, Call, Local, LocalCall, StreamingCall, dispatch_stream,
+};
 use crate::core::copy_note::CopyNote;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -325,9 +331,31 @@ impl ApiService for FetchService {
     }
 }
 
-impl Call for v1::FetchRequest {
-    type Service = FetchService;
+/// The call `Fetch`.
+pub(crate) struct FetchStream(v1::FetchRequest);
+
+impl Rpc for FetchStream {
     type Response = FetchResponses;
+
+    const METHOD: Method = Method::FETCH;
+}
+
+impl StreamingCall for FetchStream {
+    /// The responses are large, and are sent in the pieces in which they were read, without copying.
+    async fn serve(
+        service: Arc<FetchService>,
+        request: http::Request<Body>,
+    ) -> http::Response<Body> {
+        let responses = match receive_fetch(request).await {
+            Ok(request) => dispatch_stream(service, request.map(Self)).await,
+            Err(status) => Err(status),
+        };
+        responses.map_or_else(Status::into_http, fetch_response)
+    }
+}
+
+impl Call for FetchStream {
+    type Service = FetchService;
     type Route = Local;
 
     /// `Consume` on the topic, at the start and again for each response of the stream.
@@ -340,19 +368,18 @@ impl Call for v1::FetchRequest {
     }
 }
 
-impl LocalCall for v1::FetchRequest {
+impl LocalCall for FetchStream {
     async fn handle(
         self,
         service: &FetchService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
-        service.respond(self, &origin).await
+        service.respond(self.0, &origin).await
     }
 }
 
 impl Call for v1::ListOffsetsRequest {
     type Service = FetchService;
-    type Response = v1::ListOffsetsResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flotilla_protocol::v1::fetch_client::FetchClient;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_raft::{Ends, Isolation, Partition};
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
@@ -17,6 +16,7 @@ use super::fetch_request::{isolation_message, read_isolation};
 use super::surplus_limit::{self, Limit};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
 use crate::core::{errors, majority};
 
@@ -285,8 +285,7 @@ async fn offset_at(
 ) -> Result<Option<Offset>, ApiError> {
     let channel = node.peers.channel(leader).await?;
     node.meters.forwarded.increment(1);
-    let response = FetchClient::new(channel)
-        .list_offsets(request)
+    let response = call_peer(channel, request)
         .await
         .map_err(|status| node.peers.failed_to_read(leader, &status))?;
     let response = origin

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::PRODUCE_TIMEOUT_MS_DEFAULT;
-use flotilla_protocol::v1::produce_client::ProduceClient;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_types::{Offset, PartitionIndex, TopicName};
@@ -16,6 +15,7 @@ use tokio::time::Instant;
 use super::{FetchService, ProduceService};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 use crate::core::router::{Forwarding, LeaderLocation};
 
 /// How long a reader continues.
@@ -58,9 +58,8 @@ impl ProduceService {
                 LeaderLocation::At(leader) => {
                     let request = Origin::default().forward(request, node.peers.cluster(), timeout);
                     node.meters.forwarded.increment(1);
-                    let stored = ProduceClient::new(node.peers.channel(leader).await?)
-                        .produce(request)
-                        .await;
+                    let channel = node.peers.channel(leader).await?;
+                    let stored = call_peer(channel, request).await;
                     (
                         stored
                             .map_err(|status| node.peers.failed(leader, &status))?

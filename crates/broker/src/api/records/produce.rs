@@ -5,14 +5,17 @@ use std::sync::Arc;
 
 use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::produce_request::Payload;
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, Method, Rpc, serve_produce_stream, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::JobName;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic::{Request, Status, Streaming};
+use tower::service_fn;
 
 use super::appending::{BatchRules, OnFull};
 use super::fence::Fence;
@@ -21,7 +24,9 @@ use super::paced::{admit_call, throttle_ms};
 use super::submission::Submission;
 use super::validation::SchemasInForce;
 use crate::api::transactions::TransactionService;
-use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall, route};
+use crate::core::call::{
+    Access, ApiService, Audit, Call, Local, LocalCall, StreamingCall, dispatch_stream, route,
+};
 use crate::core::meters::count_error;
 use crate::core::node::{Node, shutting_down};
 use crate::core::origin::Origin;
@@ -110,7 +115,6 @@ impl ApiService for ProduceService {
 
 impl Call for v1::ProduceRequest {
     type Service = ProduceService;
-    type Response = v1::ProduceResponse;
     type Route = Local;
 
     /// `Publish` on the topic. [`Intake`] checks it, as for each request of a stream.
@@ -136,7 +140,6 @@ impl LocalCall for v1::ProduceRequest {
 
 impl Call for v1::FenceProducerRequest {
     type Service = ProduceService;
-    type Response = v1::FenceProducerResponse;
     type Route = Local;
 
     /// Fencing excludes all owners with a smaller token, so the caller must have the right to own the job. The handler
@@ -165,9 +168,29 @@ impl LocalCall for v1::FenceProducerRequest {
     }
 }
 
-impl Call for Streaming<v1::ProduceRequest> {
-    type Service = ProduceService;
+/// The call `ProduceStream`.
+pub(crate) struct ProduceStream(Streaming<v1::ProduceRequest>);
+
+impl Rpc for ProduceStream {
     type Response = ProduceResponses;
+
+    const METHOD: Method = Method::PRODUCE_STREAM;
+}
+
+impl StreamingCall for ProduceStream {
+    async fn serve(
+        service: Arc<ProduceService>,
+        request: http::Request<Body>,
+    ) -> http::Response<Body> {
+        let handler = service_fn(|request: Request<_>| {
+            dispatch_stream(Arc::clone(&service), request.map(Self))
+        });
+        serve_produce_stream(handler, request).await
+    }
+}
+
+impl Call for ProduceStream {
+    type Service = ProduceService;
     type Route = Local;
 
     /// `Publish` on the topic of each request. [`Intake`] checks it.
@@ -180,7 +203,7 @@ impl Call for Streaming<v1::ProduceRequest> {
     }
 }
 
-impl LocalCall for Streaming<v1::ProduceRequest> {
+impl LocalCall for ProduceStream {
     async fn handle(
         self,
         service: &ProduceService,
@@ -197,7 +220,7 @@ impl LocalCall for Streaming<v1::ProduceRequest> {
         };
         let is_counted = origin.counts_errors();
         let intake = Intake::new(service.clone(), origin.clone(), on_full, sender);
-        service.node.tasks.spawn(intake.run(self));
+        service.node.tasks.spawn(intake.run(self.0));
         let messages = ReceiverStream::new(responses).map(move |response| {
             let response = response?;
             if let Err(error) = &response.result

@@ -56,7 +56,6 @@ impl ApiService for RecoveryService {
 
 impl Call for v1::ListRecoveriesRequest {
     type Service = RecoveryService;
-    type Response = v1::ListRecoveriesResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

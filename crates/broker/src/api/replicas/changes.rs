@@ -21,7 +21,6 @@ use crate::limits::PARTITIONS_PER_REQUEST_MAX;
 
 impl Call for v1::SetReplicationFactorRequest {
     type Service = ReplicaService;
-    type Response = v1::SetReplicationFactorResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -83,7 +82,6 @@ impl LocalCall for v1::SetReplicationFactorRequest {
 
 impl Call for v1::ReassignPartitionsRequest {
     type Service = ReplicaService;
-    type Response = v1::ReassignPartitionsResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -137,7 +135,6 @@ impl LocalCall for v1::ReassignPartitionsRequest {
 
 impl Call for v1::CreateAssignedTopicRequest {
     type Service = ReplicaService;
-    type Response = v1::CreateAssignedTopicResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -194,7 +191,6 @@ impl LocalCall for v1::CreateAssignedTopicRequest {
 
 impl Call for v1::AddAssignedPartitionsRequest {
     type Service = ReplicaService;
-    type Response = v1::AddAssignedPartitionsResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -19,7 +19,6 @@ use crate::core::origin::Origin;
 
 impl Call for v1::ListMovesRequest {
     type Service = ReplicaService;
-    type Response = v1::ListMovesResponse;
     type Route = Local;
 
     /// `Describe` on the cluster, or on each topic.
@@ -95,7 +94,6 @@ impl LocalCall for v1::ListMovesRequest {
 
 impl Call for v1::ListPlacementRisksRequest {
     type Service = ReplicaService;
-    type Response = v1::ListPlacementRisksResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -15,7 +15,6 @@ use crate::limits::PARTITIONS_PER_REQUEST_MAX;
 
 impl Call for v1::FindNearReplicasRequest {
     type Service = ReplicaService;
-    type Response = v1::FindNearReplicasResponse;
     type Route = Local;
 
     /// The response has only the topics that the caller may describe.

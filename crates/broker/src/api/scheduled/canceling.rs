@@ -22,7 +22,6 @@ use crate::limits::{SCHEDULED_LIST_MAX, SCHEDULED_PARTITIONS};
 
 impl Call for v1::CancelScheduledMessageRequest {
     type Service = ScheduledService;
-    type Response = v1::CancelScheduledMessageResponse;
     type Route = Local;
 
     /// `Describe` and `Publish` on the topic of the message.
@@ -71,7 +70,6 @@ impl LocalCall for v1::CancelScheduledMessageRequest {
 
 impl Call for v1::CancelMatchingMessagesRequest {
     type Service = ScheduledService;
-    type Response = v1::CancelMatchingMessagesResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

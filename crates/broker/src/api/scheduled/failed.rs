@@ -134,7 +134,6 @@ fn check_topic(filter: Option<&v1::FailedMessageFilter>) -> Result<(), ApiError>
 
 impl Call for v1::ListFailedMessagesRequest {
     type Service = ScheduledService;
-    type Response = v1::ListFailedMessagesResponse;
     type Route = Local;
 
     /// `Publish` or `Consume` on the topic of each message. Its value and headers need `Consume`.
@@ -185,7 +184,6 @@ impl LocalCall for v1::ListFailedMessagesRequest {
 
 impl Call for v1::RedriveFailedMessagesRequest {
     type Service = ScheduledService;
-    type Response = v1::RedriveFailedMessagesResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -219,7 +217,6 @@ impl LocalCall for v1::RedriveFailedMessagesRequest {
 
 impl Call for v1::DiscardFailedMessagesRequest {
     type Service = ScheduledService;
-    type Response = v1::DiscardFailedMessagesResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -314,7 +311,7 @@ async fn redrive(
             page.next = Some(place);
             break;
         }
-        match Box::pin(route(&service.produce, request_for(letter), origin.clone())).await {
+        match route(&service.produce, request_for(letter), origin.clone()).await {
             Ok(_) => {
                 response.published += 1;
                 let letters = published.entry(place.partition).or_default();

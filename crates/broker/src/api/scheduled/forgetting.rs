@@ -1,12 +1,9 @@
 //! Frees the message id of a scheduled message, at the leader of the partition that remembers it.
 
 use flotilla_protocol::SCHEDULED_TOPIC;
-use flotilla_protocol::internal::v1::schedule_link_client::ScheduleLinkClient;
 use flotilla_protocol::internal::v1::{ForgetMessageIdRequest, ForgetMessageIdResponse};
 use flotilla_raft::{AppendError, Partition};
 use flotilla_types::{Offset, PartitionIndex};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::service::ScheduledService;
 use crate::core::call::{Access, Audit, Call, LeaderCall, ToPartitionLeader};
@@ -14,7 +11,6 @@ use crate::core::node::Node;
 
 impl Call for ForgetMessageIdRequest {
     type Service = ScheduledService;
-    type Response = ForgetMessageIdResponse;
     type Route = ToPartitionLeader;
 
     fn access(&self) -> Access<'_> {
@@ -47,14 +43,5 @@ impl LeaderCall for ForgetMessageIdRequest {
         let offset = Offset::new(self.offset);
         partition.forget_message_id(offset, node.now()).await?;
         Ok(ForgetMessageIdResponse {})
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        ScheduleLinkClient::new(channel)
-            .forget_message_id(request)
-            .await
     }
 }

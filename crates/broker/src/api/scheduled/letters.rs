@@ -192,7 +192,7 @@ pub(super) async fn delete_redriven(
             before_offset: end,
         };
         let topics = TopicService::new(Arc::clone(node));
-        Box::pin(route(&topics, request, Origin::default())).await?;
+        route(&topics, request, Origin::default()).await?;
     }
     Ok(())
 }

@@ -235,7 +235,6 @@ fn as_published(record: &v1::Record) -> v1::Record {
 
 impl Call for v1::ScheduleMessageRequest {
     type Service = ScheduledService;
-    type Response = v1::ScheduleMessageResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -271,7 +270,6 @@ impl LocalCall for v1::ScheduleMessageRequest {
 
 impl Call for v1::ListScheduledMessagesRequest {
     type Service = ScheduledService;
-    type Response = v1::ListScheduledMessagesResponse;
     type Route = Local;
 
     /// The response has only the messages for topics that the caller may describe.

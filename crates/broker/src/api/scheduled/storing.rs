@@ -129,7 +129,7 @@ impl Storing<'_> {
             partition: first.place.partition.get(),
             offset: first.place.offset.get(),
         };
-        Box::pin(route(self.service, forget, Origin::default())).await?;
+        route(self.service, forget, Origin::default()).await?;
         Ok(None)
     }
 

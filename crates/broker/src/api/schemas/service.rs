@@ -130,7 +130,6 @@ impl ApiService for SchemaService {
 
 impl Call for v1::RegisterSchemaRequest {
     type Service = SchemaService;
-    type Response = v1::RegisterSchemaResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -154,7 +153,6 @@ impl LocalCall for v1::RegisterSchemaRequest {
 
 impl Call for v1::ListSchemasRequest {
     type Service = SchemaService;
-    type Response = v1::ListSchemasResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -193,7 +191,6 @@ impl LocalCall for v1::ListSchemasRequest {
 
 impl Call for v1::CheckSchemaRequest {
     type Service = SchemaService;
-    type Response = v1::CheckSchemaResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

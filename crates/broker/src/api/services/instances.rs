@@ -1,6 +1,5 @@
 //! The calls about one service, which the leader of its coordinator handles.
 
-use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
@@ -11,8 +10,6 @@ use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome};
 use flotilla_state::metadata::FormatLevel;
 use flotilla_types::limits::{SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 use flotilla_types::{ErrorCode, ServiceType};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::descriptions::{VersionRange, read_description, read_error, read_key, service_message};
 use super::inbox;
@@ -41,7 +38,6 @@ pub(crate) fn leases(services: &Services) -> impl Iterator<Item = (Session, u32)
 
 impl Call for v1::RegisterInstanceRequest {
     type Service = RegistryService;
-    type Response = v1::RegisterInstanceResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -102,19 +98,13 @@ impl CoordinatorCall for v1::RegisterInstanceRequest {
         tracing::info!(%service, instance, "an instance of a service is registered");
         Ok(v1::RegisterInstanceResponse { lease_ms })
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.register_instance(request).await
-    }
 }
 
 impl Call for v1::RenewInstanceRequest {
     type Service = RegistryService;
-    type Response = v1::RenewInstanceResponse;
     type Route = ToCoordinator;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Needs(
@@ -172,19 +162,13 @@ impl CoordinatorCall for v1::RenewInstanceRequest {
         }
         Ok(v1::RenewInstanceResponse {})
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.renew_instance(request).await
-    }
 }
 
 impl Call for v1::DeregisterInstanceRequest {
     type Service = RegistryService;
-    type Response = v1::DeregisterInstanceResponse;
     type Route = ToCoordinator;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Needs(
@@ -237,18 +221,10 @@ impl CoordinatorCall for v1::DeregisterInstanceRequest {
         .await?;
         Ok(v1::DeregisterInstanceResponse {})
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.deregister_instance(request).await
-    }
 }
 
 impl Call for v1::GetServiceRequest {
     type Service = RegistryService;
-    type Response = v1::GetServiceResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -286,18 +262,10 @@ impl CoordinatorCall for v1::GetServiceRequest {
             service: Some(range.select(found)),
         })
     }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.get_service(request).await
-    }
 }
 
 impl Call for v1::DeleteServiceRequest {
     type Service = RegistryService;
-    type Response = v1::DeleteServiceResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -345,13 +313,6 @@ impl CoordinatorCall for v1::DeleteServiceRequest {
         propose(node, coordinator, &service, ServiceCommand::Delete).await?;
         tracing::info!(%service, "a service is deleted");
         Ok(v1::DeleteServiceResponse {})
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        mut client: ServicesClient<Channel>,
-    ) -> Result<Response<Self::Response>, Status> {
-        client.delete_service(request).await
     }
 }
 

@@ -14,12 +14,11 @@ use flotilla_state::access::Resource;
 use flotilla_types::ServiceType;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::Response;
 
 use super::descriptions::{VersionRange, service_message};
 use super::service::RegistryService;
-use crate::core::coordinators::{Coordinated, Listed, Listing, list_coordinated};
+use crate::core::coordinators::{Listed, Listing, list_coordinated};
 use crate::core::copy_note::CopyNote;
 use crate::core::majority;
 use crate::core::node::Node;
@@ -48,16 +47,8 @@ impl Listing for v1::Service {
         }))
     }
 
-    fn request() -> Self::Request {
-        v1::ListServicesRequest::default()
-    }
-
-    async fn ask(
-        request: Request<Self::Request>,
-        channel: Channel,
-    ) -> Result<Listed<Self>, Status> {
-        let response = ServiceType::client(channel).list_services(request).await?;
-        Ok(Listed::read(response, |response| response.services))
+    fn read(response: Response<v1::ListServicesResponse>) -> Listed<Self> {
+        Listed::read(response, |response| response.services)
     }
 }
 
@@ -65,12 +56,14 @@ pub(super) async fn list(
     registry: &RegistryService,
     request: v1::ListServicesRequest,
     origin: &Origin,
-) -> Result<Response<v1::ListServicesResponse>, ApiError> {
+) -> Result<v1::ListServicesResponse, ApiError> {
     let node = &registry.node;
     if origin.local_only() {
         let listed = list_coordinated(node, &(), origin).await?;
-        let etag = String::new();
-        return Ok(listed.into_response(|services| v1::ListServicesResponse { services, etag }));
+        return Ok(v1::ListServicesResponse {
+            services: listed.parts,
+            etag: String::new(),
+        });
     }
     let range = VersionRange::parse(&request.version_range)?;
     if !request.r#type.is_empty() {
@@ -97,7 +90,7 @@ pub(super) async fn list(
                 .into_iter()
                 .map(|service| range.select(service.clone()))
                 .collect();
-            return Ok(Response::new(v1::ListServicesResponse { services, etag }));
+            return Ok(v1::ListServicesResponse { services, etag });
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{InstanceId, ServiceType};
+use futures::future::BoxFuture;
 
 use super::availability::Availability;
 use super::replies::Replies;
@@ -51,15 +52,16 @@ impl ApiService for MessageService {
         &self.node
     }
 
-    async fn check_available(&self) -> Result<(), ApiError> {
-        self.node.refuse_when_stopping()?;
-        self.node.require_support("messages between services").await
+    fn check_available(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            self.node.refuse_when_stopping()?;
+            self.node.require_support("messages between services").await
+        })
     }
 }
 
 impl Call for v1::SendServiceMessagesRequest {
     type Service = MessageService;
-    type Response = v1::SendServiceMessagesResponse;
     type Route = Local;
 
     /// `Publish` on the addressee, and `Own` on the sender if there is one.
@@ -96,7 +98,6 @@ impl LocalCall for v1::SendServiceMessagesRequest {
 
 impl Call for v1::CallServiceRequest {
     type Service = MessageService;
-    type Response = v1::CallServiceResponse;
     type Route = Local;
 
     /// `Publish` on the addressee, and `Own` on the sender if there is one.
@@ -131,7 +132,6 @@ impl LocalCall for v1::CallServiceRequest {
 
 impl Call for v1::OpenInboxRequest {
     type Service = MessageService;
-    type Response = v1::OpenInboxResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -157,8 +157,9 @@ impl LocalCall for v1::OpenInboxRequest {
 
 impl Call for v1::ReplyToCallRequest {
     type Service = MessageService;
-    type Response = v1::ReplyToCallResponse;
     type Route = Local;
+
+    const COUNTS_AS_REQUEST: bool = false;
 
     fn access(&self) -> Access<'_> {
         Access::Needs(AccessAction::Own, Resource::Service(&self.r#type))
@@ -187,7 +188,6 @@ impl LocalCall for v1::ReplyToCallRequest {
 
 impl Call for v1::ReportServiceTrafficRequest {
     type Service = MessageService;
-    type Response = v1::ReportServiceTrafficResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -217,7 +217,6 @@ impl LocalCall for v1::ReportServiceTrafficRequest {
 
 impl Call for v1::GetServiceGraphRequest {
     type Service = MessageService;
-    type Response = v1::GetServiceGraphResponse;
     type Route = Local;
 
     /// The response has only the services that the caller may describe.

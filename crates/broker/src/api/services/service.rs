@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use flotilla_protocol::{ApiError, v1};
+use futures::future::BoxFuture;
 use tokio::sync::Notify;
-use tonic::Response;
 
 use super::list::{SharedList, list};
 use crate::api::sessions::Sessions;
@@ -36,14 +36,13 @@ impl ApiService for RegistryService {
         &self.node
     }
 
-    async fn check_available(&self) -> Result<(), ApiError> {
-        self.node.require_support("the registry of services").await
+    fn check_available(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move { self.node.require_support("the registry of services").await })
     }
 }
 
 impl Call for v1::ListServicesRequest {
     type Service = RegistryService;
-    type Response = Response<v1::ListServicesResponse>;
     type Route = Local;
 
     /// The response has only the services that the caller may describe.

@@ -180,7 +180,6 @@ fn altered(
 
 impl Call for v1::CreateSubscriptionRequest {
     type Service = SubscriptionService;
-    type Response = v1::CreateSubscriptionResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -220,7 +219,6 @@ impl LocalCall for v1::CreateSubscriptionRequest {
 
 impl Call for v1::AlterSubscriptionRequest {
     type Service = SubscriptionService;
-    type Response = v1::AlterSubscriptionResponse;
     type Route = Local;
 
     /// A change that redirects messages also needs all rights of an owner.
@@ -252,7 +250,6 @@ impl LocalCall for v1::AlterSubscriptionRequest {
 
 impl Call for v1::DeleteSubscriptionRequest {
     type Service = SubscriptionService;
-    type Response = v1::DeleteSubscriptionResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -282,7 +279,6 @@ impl LocalCall for v1::DeleteSubscriptionRequest {
 
 impl Call for v1::ListSubscriptionsRequest {
     type Service = SubscriptionService;
-    type Response = v1::ListSubscriptionsResponse;
     type Route = Local;
 
     /// The response has only the subscriptions that the caller may describe.
@@ -326,7 +322,6 @@ impl LocalCall for v1::ListSubscriptionsRequest {
 
 impl Call for v1::RequestSubscriptionRequest {
     type Service = SubscriptionService;
-    type Response = v1::RequestSubscriptionResponse;
     type Route = Local;
 
     /// A rewind or a redrive also needs all rights of an owner.
@@ -355,7 +350,6 @@ impl LocalCall for v1::RequestSubscriptionRequest {
 
 impl Call for v1::FinishSubscriptionRequestRequest {
     type Service = SubscriptionService;
-    type Response = v1::FinishSubscriptionRequestResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -381,7 +375,6 @@ impl LocalCall for v1::FinishSubscriptionRequestRequest {
 
 impl Call for v1::WatchSubscriptionsRequest {
     type Service = SubscriptionService;
-    type Response = v1::WatchSubscriptionsResponse;
     type Route = Local;
 
     /// The response has only the subscriptions that the caller may describe. Only nodes get their secrets.
@@ -423,7 +416,6 @@ impl LocalCall for v1::WatchSubscriptionsRequest {
 
 impl Call for v1::TraceDeliveryRequest {
     type Service = SubscriptionService;
-    type Response = v1::TraceDeliveryResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

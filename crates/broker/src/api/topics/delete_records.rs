@@ -1,12 +1,9 @@
 //! Deletes the oldest records of a partition.
 
 use flotilla_protocol::v1;
-use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
 use flotilla_raft::{AppendError, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{Offset, PartitionIndex};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::service::TopicService;
 use crate::core::audit::Change;
@@ -15,7 +12,6 @@ use crate::core::node::Node;
 
 impl Call for v1::DeleteRecordsRequest {
     type Service = TopicService;
-    type Response = v1::DeleteRecordsResponse;
     type Route = ToPartitionLeader;
 
     fn access(&self) -> Access<'_> {
@@ -57,12 +53,5 @@ impl LeaderCall for v1::DeleteRecordsRequest {
         Ok(v1::DeleteRecordsResponse {
             log_start: log_start.get(),
         })
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        TopicAdminClient::new(channel).delete_records(request).await
     }
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use flotilla_protocol::v1::topic_admin_client::TopicAdminClient;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Isolation;
 use flotilla_state::access::{AccessAction, Resource};
@@ -15,6 +14,7 @@ use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 use crate::core::router::{Forwarding, LeaderLocation, Located};
 
 /// Less than the time in which a client tries another node.
@@ -22,7 +22,6 @@ const TIMEOUT: Duration = Duration::from_millis(1_500);
 
 impl Call for v1::FindRecordRequest {
     type Service = TopicService;
-    type Response = v1::FindRecordResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -90,10 +89,10 @@ async fn forward(
     request: v1::FindRecordRequest,
     origin: &Origin,
 ) -> Result<v1::FindRecordResponse, ApiError> {
-    let mut client = TopicAdminClient::new(node.peers.channel(leader).await?);
+    let channel = node.peers.channel(leader).await?;
     // The timeout of this node ends first. One of the transport would close the connection, which other calls share.
     let request = origin.forward(request, node.peers.cluster(), 2 * TIMEOUT);
-    match client.find_record(request).await {
+    match call_peer(channel, request).await {
         Ok(response) => Ok(response.into_inner()),
         Err(status) if status.code() == Code::Unimplemented => Err(ApiError::new(
             ErrorCode::InvalidArgument,

@@ -206,7 +206,6 @@ impl ApiService for TopicService {
 
 impl Call for v1::CreateTopicRequest {
     type Service = TopicService;
-    type Response = v1::CreateTopicResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -233,7 +232,6 @@ impl LocalCall for v1::CreateTopicRequest {
 
 impl Call for v1::DescribeTopicsRequest {
     type Service = TopicService;
-    type Response = v1::DescribeTopicsResponse;
     type Route = Local;
 
     /// `Describe` on each topic.
@@ -278,7 +276,6 @@ impl LocalCall for v1::DescribeTopicsRequest {
 
 impl Call for v1::ListTopicsRequest {
     type Service = TopicService;
-    type Response = v1::ListTopicsResponse;
     type Route = Local;
 
     /// The response has only the topics that the caller may describe.
@@ -323,7 +320,6 @@ impl LocalCall for v1::ListTopicsRequest {
 
 impl Call for v1::AlterTopicRequest {
     type Service = TopicService;
-    type Response = v1::AlterTopicResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -350,7 +346,6 @@ impl LocalCall for v1::AlterTopicRequest {
 
 impl Call for v1::AddPartitionsRequest {
     type Service = TopicService;
-    type Response = v1::AddPartitionsResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
@@ -374,7 +369,6 @@ impl LocalCall for v1::AddPartitionsRequest {
 
 impl Call for v1::DeleteTopicRequest {
     type Service = TopicService;
-    type Response = v1::DeleteTopicResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -12,7 +12,6 @@ use crate::core::origin::Origin;
 
 impl Call for v1::ValidateTopicChangeRequest {
     type Service = TopicService;
-    type Response = v1::ValidateTopicChangeResponse;
     type Route = Local;
 
     fn access(&self) -> Access<'_> {

@@ -3,14 +3,10 @@
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::TransactionRefusal;
-use flotilla_protocol::internal::v1::kafka_transactions_client::KafkaTransactionsClient;
-use flotilla_protocol::internal::v1::transaction_link_client::TransactionLinkClient;
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::transaction::Verdict;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use futures::future::BoxFuture;
 
 use super::TransactionService;
 use super::led_id::LedId;
@@ -24,12 +20,11 @@ use crate::core::origin::Origin;
 
 impl Call for internal::CheckSupportRequest {
     type Service = TransactionService;
-    type Response = internal::CheckSupportResponse;
     type Route = Local;
 
     // Every new connection of a Kafka client asks.
-    async fn check_available(_: &TransactionService) -> Result<(), ApiError> {
-        Ok(())
+    fn check_available(_: &TransactionService) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move { Ok(()) })
     }
 
     fn access(&self) -> Access<'_> {
@@ -58,10 +53,9 @@ impl LocalCall for internal::CheckSupportRequest {
 
 /// Declares calls that need an action on their transactional id, and that are not audited.
 macro_rules! routine_calls {
-    ($($request:ident -> $response:ident needs $action:ident;)*) => {
+    ($($request:ident needs $action:ident;)*) => {
         $(impl Call for internal::$request {
             type Service = TransactionService;
-            type Response = internal::$response;
             type Route = ToCoordinator;
 
             fn access(&self) -> Access<'_> {
@@ -81,16 +75,15 @@ macro_rules! routine_calls {
 
 // An enlistment also needs `Publish` on each topic and `Consume` on each group.
 routine_calls! {
-    InitTransactionsRequest -> InitTransactionsResponse needs Publish;
-    InitOnceRequest -> InitTransactionsResponse needs Publish;
-    EnlistRequest -> EnlistResponse needs Publish;
-    EndTransactionRequest -> EndTransactionResponse needs Publish;
-    DescribeTransactionRequest -> DescribeTransactionResponse needs Describe;
+    InitTransactionsRequest needs Publish;
+    InitOnceRequest needs Publish;
+    EnlistRequest needs Publish;
+    EndTransactionRequest needs Publish;
+    DescribeTransactionRequest needs Describe;
 }
 
 impl Call for internal::AbortTransactionRequest {
     type Service = TransactionService;
-    type Response = internal::AbortTransactionResponse;
     type Route = ToCoordinator;
 
     /// The same as for `Init`, which also aborts.
@@ -149,15 +142,6 @@ macro_rules! coordinator_calls {
                     Ok(response)
                 })
             }
-
-            async fn forward(
-                request: Request<Self>,
-                channel: Channel,
-            ) -> Result<Response<Self::Response>, Status> {
-                let client = KafkaTransactionsClient::new(channel);
-                let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-                client.$name(request).await
-            }
         })*
     };
 }
@@ -173,7 +157,6 @@ coordinator_calls! {
 
 impl Call for internal::GetVerdictRequest {
     type Service = TransactionService;
-    type Response = internal::GetVerdictResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -211,13 +194,5 @@ impl CoordinatorCall for internal::GetVerdictRequest {
         Ok(internal::GetVerdictResponse {
             commits: verdict.map(|verdict| verdict == Verdict::Commit),
         })
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        let mut client = TransactionLinkClient::new(channel);
-        client.get_verdict(request).await
     }
 }

@@ -4,8 +4,6 @@ use flotilla_protocol::ApiError;
 use flotilla_protocol::group_names::unescape;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::TransactionState;
-use flotilla_protocol::internal::v1::kafka_transactions_client::KafkaTransactionsClient;
-use flotilla_protocol::limits::TRANSACTION_LIST_BYTES_MAX;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::Resource;
 use flotilla_state::groups::transactions::{
@@ -13,8 +11,7 @@ use flotilla_state::groups::transactions::{
 };
 use flotilla_state::transaction::Verdict;
 use flotilla_types::ErrorCode;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::Response;
 
 use super::TransactionService;
 use super::progress::Progress;
@@ -28,7 +25,6 @@ use crate::limits::KAFKA_PATTERN_BYTES_MAX;
 
 impl Call for internal::ListTransactionsRequest {
     type Service = TransactionService;
-    type Response = Response<internal::ListTransactionsResponse>;
     type Route = Local;
 
     /// The response has only the transactional ids that the caller may describe.
@@ -64,11 +60,10 @@ impl LocalCall for internal::ListTransactionsRequest {
             let (all, pattern) = (std::mem::take(&mut listed.parts), self.id_pattern);
             listed.parts = compute(&origin.share(), move || matching(all, &pattern)).await?;
         }
-        Ok(listed.into_response(|mut transactions| {
-            transactions.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
-            transactions.dedup_by(|a, b| a.transactional_id == b.transactional_id);
-            internal::ListTransactionsResponse { transactions }
-        }))
+        let mut transactions = listed.parts;
+        transactions.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+        transactions.dedup_by(|a, b| a.transactional_id == b.transactional_id);
+        Ok(internal::ListTransactionsResponse { transactions })
     }
 }
 
@@ -84,18 +79,8 @@ impl Listing for internal::TransactionSummary {
         }))
     }
 
-    fn request() -> Self::Request {
-        internal::ListTransactionsRequest::default()
-    }
-
-    async fn ask(
-        request: Request<Self::Request>,
-        channel: Channel,
-    ) -> Result<Listed<Self>, Status> {
-        let client = KafkaTransactionsClient::new(channel);
-        let mut client = client.max_decoding_message_size(TRANSACTION_LIST_BYTES_MAX);
-        let response = client.list(request).await?;
-        Ok(Listed::read(response, |response| response.transactions))
+    fn read(response: Response<internal::ListTransactionsResponse>) -> Listed<Self> {
+        Listed::read(response, |response| response.transactions)
     }
 }
 

@@ -107,7 +107,7 @@ fn mark(
                     producer_id: marker.producer.get(),
                     commits: marker.verdict == Verdict::Commit,
                 };
-                let marked = Box::pin(route(&*service, request, Origin::default())).await;
+                let marked = route(&*service, request, Origin::default()).await;
                 marked.map(|_| ())
             }
         };

@@ -5,18 +5,14 @@ use std::collections::BTreeSet;
 
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
-use flotilla_protocol::internal::v1::kafka_transactions_client::KafkaTransactionsClient;
-use flotilla_protocol::internal::v1::transaction_link_client::TransactionLinkClient;
 use flotilla_protocol::internal::v1::{Refusal, TransactionRefusal};
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::transactions::{ParticipantCommand, ParticipantStep, StageRejection};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Group};
 use flotilla_state::transaction::TransactionNumber;
 use flotilla_types::{GroupId, PartitionId, ProducerId, TopicId};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use futures::future::BoxFuture;
 
 use super::TransactionService;
 use super::service::{check_support, read_verdict};
@@ -34,7 +30,6 @@ use crate::core::origin::Origin;
 
 impl Call for internal::AddOffsetsRequest {
     type Service = TransactionService;
-    type Response = internal::AddOffsetsResponse;
     type Route = Local;
 
     /// The handler also requires `Consume` on the group and on each topic.
@@ -83,7 +78,7 @@ impl LocalCall for internal::AddOffsetsRequest {
             group_ids: vec![commit.group_id.clone()],
             only_verifies: !self.enlists,
         };
-        let enlisted = Box::pin(route(service, enlist, Origin::default())).await?;
+        let enlisted = route(service, enlist, Origin::default()).await?;
         if enlisted.refusal() != TransactionRefusal::None {
             return Ok(refused(enlisted.refusal()));
         }
@@ -92,7 +87,7 @@ impl LocalCall for internal::AddOffsetsRequest {
             producer_id: self.producer.unwrap_or_default().id,
             commit: Some(commit),
         };
-        Box::pin(route(service, stage, Origin::default())).await
+        route(service, stage, Origin::default()).await
     }
 }
 
@@ -127,7 +122,6 @@ fn refused(refusal: TransactionRefusal) -> internal::AddOffsetsResponse {
 
 impl Call for internal::StageOffsetsRequest {
     type Service = TransactionService;
-    type Response = internal::AddOffsetsResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -189,19 +183,10 @@ impl CoordinatorCall for internal::StageOffsetsRequest {
             },
         })
     }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        let mut client = TransactionLinkClient::new(channel);
-        client.stage_offsets(request).await
-    }
 }
 
 impl Call for internal::MarkGroupRequest {
     type Service = TransactionService;
-    type Response = internal::MarkGroupResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -238,28 +223,21 @@ impl CoordinatorCall for internal::MarkGroupRequest {
         marked.expect("invariant: a marker is never rejected");
         Ok(internal::MarkGroupResponse {})
     }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        let mut client = TransactionLinkClient::new(channel);
-        client.mark_group(request).await
-    }
 }
 
 impl Call for internal::ListPendingOffsetsRequest {
     type Service = TransactionService;
-    type Response = internal::ListPendingOffsetsResponse;
     type Route = ToCoordinator;
 
     // Consumers ask whenever they read their offsets, also during an upgrade. They take a refusal to mean that nothing
     // is pending, so it must not come from metadata that is out of date.
-    async fn check_available(service: &TransactionService) -> Result<(), ApiError> {
-        if check_support(&service.node).is_err() {
-            service.node.catch_up().await?;
-        }
-        Ok(())
+    fn check_available(service: &TransactionService) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            if check_support(&service.node).is_err() {
+                service.node.catch_up().await?;
+            }
+            Ok(())
+        })
     }
 
     fn validate(&self, node: &Node) -> Result<(), ApiError> {
@@ -307,15 +285,6 @@ impl CoordinatorCall for internal::ListPendingOffsetsRequest {
             partitions.retain(|of| !is_hidden(of));
         }
         Ok(internal::ListPendingOffsetsResponse { partitions })
-    }
-
-    async fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> Result<Response<Self::Response>, Status> {
-        let client = KafkaTransactionsClient::new(channel);
-        let mut client = client.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-        client.list_pending_offsets(request).await
     }
 }
 

@@ -7,6 +7,7 @@ use flotilla_protocol::{ApiError, ErrorReason};
 use flotilla_state::metadata::FormatLevel;
 use flotilla_state::transaction::{TransactionNumber, Verdict};
 use flotilla_types::{ErrorCode, PartitionId, ProducerEpoch, ProducerId};
+use futures::future::BoxFuture;
 
 use super::confirmed::ConfirmedProducers;
 use super::hold::VerdictHold;
@@ -84,7 +85,7 @@ impl TransactionService {
             group_ids: Vec::new(),
             only_verifies: !batch.enlists,
         };
-        let enlisted = Box::pin(route(self, request, Origin::default())).await;
+        let enlisted = route(self, request, Origin::default()).await;
         // The client would take the coordinator's other codes for those of the partition.
         let enlisted = enlisted.map_err(|error| {
             let message = format!("the coordinator of the transaction is unavailable: {error}");
@@ -103,7 +104,7 @@ impl TransactionService {
         let request = internal::GetVerdictRequest {
             number: number.to_string(),
         };
-        let response = Box::pin(route(self, request, Origin::default())).await?;
+        let response = route(self, request, Origin::default()).await?;
         Ok(response.commits.map(read_verdict))
     }
 
@@ -132,8 +133,8 @@ impl ApiService for TransactionService {
         &self.node
     }
 
-    async fn check_available(&self) -> Result<(), ApiError> {
-        self.require_support().await
+    fn check_available(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move { self.require_support().await })
     }
 }
 

@@ -7,7 +7,6 @@ use flotilla_state::groups::transactions::TransactionalId;
 use flotilla_state::metadata::{MetadataState, Partition};
 use flotilla_state::transaction::TransactionNumber;
 use flotilla_types::{GroupId, NameError};
-use tonic::transport::Channel;
 
 use crate::core::coordinators::Coordinated;
 use crate::core::errors;
@@ -34,53 +33,44 @@ pub(super) fn read_number(text: &str) -> Result<TransactionNumber, ApiError> {
 }
 
 impl Coordinated for ById {
-    const KIND: &'static str = "transactional id";
-    type Client = Channel;
-
     fn parse(name: &str) -> Result<Self, NameError> {
         Ok(Self(name.to_owned()))
+    }
+
+    fn kind(&self) -> &'static str {
+        "transactional id"
     }
 
     fn name(&self) -> &str {
         &self.0
     }
-
-    fn client(channel: Channel) -> Channel {
-        channel
-    }
 }
 
 impl Coordinated for ByGroup {
-    const KIND: &'static str = <GroupId as Coordinated>::KIND;
-    type Client = Channel;
-
     fn parse(name: &str) -> Result<Self, NameError> {
         GroupId::parse(name).map(Self)
+    }
+
+    fn kind(&self) -> &'static str {
+        self.0.kind()
     }
 
     fn name(&self) -> &str {
         self.0.as_str()
     }
-
-    fn client(channel: Channel) -> Channel {
-        channel
-    }
 }
 
 impl Coordinated for ByNumber {
-    const KIND: &'static str = "transaction";
-    type Client = Channel;
-
     fn parse(name: &str) -> Result<Self, NameError> {
         Ok(Self(name.to_owned()))
     }
 
-    fn name(&self) -> &str {
-        &self.0
+    fn kind(&self) -> &'static str {
+        "transaction"
     }
 
-    fn client(channel: Channel) -> Channel {
-        channel
+    fn name(&self) -> &str {
+        &self.0
     }
 
     fn coordinator_in<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {

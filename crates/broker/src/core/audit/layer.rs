@@ -56,7 +56,7 @@ impl Noted {
     }
 
     /// Replaces the description. `None` means that the call has changed nothing.
-    pub(crate) fn amend(&self, amend: impl FnOnce(Change) -> Option<Change>) {
+    pub(crate) fn amend(&self, amend: &dyn Fn(Change) -> Option<Change>) {
         let mut noted = self.0.lock();
         *noted = noted
             .take()

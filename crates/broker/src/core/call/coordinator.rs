@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
-use flotilla_protocol::ApiError;
+use bytes::Bytes;
+use flotilla_protocol::{ApiError, Method, WireMessage};
 use flotilla_raft::{Coordinator, Leadership};
 use flotilla_state::metadata::Partition;
-use flotilla_types::{ErrorCode, NodeId};
+use flotilla_types::{ErrorCode, NodeId, RaftGroupId};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
-use tonic::{Request, Response, Status};
 
+use super::any_response::AnyResponse;
 use super::{ApiService, Call, Route};
 use crate::core::coordinators::{Coordinated, coordinator_of, no_leader};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_encoded;
 use crate::core::router::choose_replica;
 use crate::core::{errors, majority};
 
@@ -25,9 +27,11 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 pub(crate) struct ToCoordinator;
 
 /// A call that only the leader of a coordinator handles.
-pub(crate) trait CoordinatorCall: Call + Clone + Sync {
+pub(crate) trait CoordinatorCall:
+    Call<Response: WireMessage> + WireMessage + Clone + Sync
+{
     /// The type of object that the call is about.
-    type Subject: Coordinated;
+    type Subject: Coordinated + Clone;
 
     /// Whether the call is idempotent.
     const MAY_REPEAT: bool;
@@ -57,11 +61,37 @@ pub(crate) trait CoordinatorCall: Call + Clone + Sync {
         subject: Self::Subject,
         origin: &Origin,
     ) -> impl Future<Output = Result<Self::Response, ApiError>> + Send;
+}
 
-    fn forward(
-        request: Request<Self>,
-        client: <Self::Subject as Coordinated>::Client,
-    ) -> impl Future<Output = Result<Response<Self::Response>, Status>> + Send;
+/// A call on its way to the leader, whatever its type.
+struct RoutedCall<'a> {
+    node: &'a Node,
+    origin: &'a Origin,
+    subject: &'a dyn Coordinated,
+    attempts: &'a dyn Attempts,
+    method: Method,
+    may_repeat: bool,
+    only_reads: bool,
+    reads_copy: bool,
+    deadline: Instant,
+}
+
+/// The steps of an attempt that depend on the type of the call. `waited` is the time since the first attempt began.
+trait Attempts: Sync {
+    fn handle<'a>(
+        &'a self,
+        coordinator: &'a Coordinator,
+        origin: &'a Origin,
+        waited: Duration,
+    ) -> BoxFuture<'a, Result<AnyResponse, ApiError>>;
+
+    fn encode(&self, waited: Duration) -> Bytes;
+}
+
+struct TypedCall<'a, C: CoordinatorCall> {
+    service: &'a C::Service,
+    call: C,
+    subject: C::Subject,
 }
 
 enum CoordinatorLocation {
@@ -76,129 +106,170 @@ impl<C: CoordinatorCall> Route<C> for ToCoordinator {
         Ok(())
     }
 
-    async fn run(service: &C::Service, call: C, origin: Origin) -> Result<C::Response, ApiError> {
-        call_coordinator(service, call, &origin).await
+    fn run(
+        service: &C::Service,
+        call: C,
+        origin: Origin,
+    ) -> BoxFuture<'_, Result<C::Response, ApiError>> {
+        Box::pin(async move {
+            let typed = TypedCall {
+                service,
+                subject: C::Subject::parse(call.subject())?,
+                call,
+            };
+            let routed = RoutedCall {
+                node: service.node(),
+                origin: &origin,
+                subject: &typed.subject,
+                attempts: &typed,
+                method: C::METHOD,
+                may_repeat: C::MAY_REPEAT,
+                only_reads: C::ONLY_READS,
+                reads_copy: C::READS_COPY,
+                deadline: Instant::now() + typed.call.timeout(),
+            };
+            routed.run().await?.into_message()
+        })
     }
 }
 
-/// Finds the leader of the coordinator, and processes or forwards the call.
-async fn call_coordinator<C: CoordinatorCall>(
-    service: &C::Service,
-    call: C,
-    origin: &Origin,
-) -> Result<C::Response, ApiError> {
-    let node = service.node();
-    let subject = C::Subject::parse(call.subject())?;
-    let began = Instant::now();
-    let deadline = began + call.timeout();
-    loop {
-        // The coordinator may be moved while the call waits.
-        let placed = coordinator_of(node, &subject, deadline).await?;
+impl<C: CoordinatorCall> TypedCall<'_, C> {
+    fn after(&self, waited: Duration) -> C {
+        let mut call = self.call.clone();
+        call.note_waited(waited);
+        call
+    }
+}
+
+impl<C: CoordinatorCall> Attempts for TypedCall<'_, C> {
+    fn handle<'a>(
+        &'a self,
+        coordinator: &'a Coordinator,
+        origin: &'a Origin,
+        waited: Duration,
+    ) -> BoxFuture<'a, Result<AnyResponse, ApiError>> {
+        Box::pin(async move {
+            let call = self.after(waited);
+            let handled = call.handle(self.service, coordinator, self.subject.clone(), origin);
+            Ok(AnyResponse::Handled(Box::new(handled.await?)))
+        })
+    }
+
+    fn encode(&self, waited: Duration) -> Bytes {
+        self.after(waited).to_bytes()
+    }
+}
+
+impl RoutedCall<'_> {
+    /// Finds the leader of the coordinator, and processes or forwards the call.
+    async fn run(&self) -> Result<AnyResponse, ApiError> {
+        let node = self.node;
+        let began = Instant::now();
+        loop {
+            // The coordinator may be moved while the call waits.
+            let placed = coordinator_of(node, self.subject, self.deadline).await?;
+            let group = placed.raft_group;
+            match self.attempt(&placed, began.elapsed()).await {
+                Err(error) if majority::lost(node, group, &error).is_some() => {
+                    return self.read_copy(group, error).await;
+                }
+                Err(error) if self.may_retry(&error) => {
+                    node.refuse_when_stopping()?;
+                    sleep(RETRY_DELAY).await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Processes or forwards the call once.
+    async fn attempt(&self, placed: &Partition, waited: Duration) -> Result<AnyResponse, ApiError> {
+        let node = self.node;
         let group = placed.raft_group;
-        let mut attempted = call.clone();
-        attempted.note_waited(began.elapsed());
-        match attempt(service, attempted, &placed, &subject, origin, deadline).await {
-            Err(error) if majority::lost(node, group, &error).is_some() => {
-                let Some(copy) = node.raft.coordinator(group).filter(|_| C::READS_COPY) else {
-                    return Err(error);
-                };
-                majority::use_copy(node, group, origin, error)?;
-                return Box::pin(call.handle(service, &copy, subject, origin)).await;
+        let location = find_leader(node, placed, self.origin, self.subject, self.deadline);
+        let location = majority::unless_lost(node, group, location).await?;
+        let handled = Box::pin(async {
+            match location {
+                CoordinatorLocation::Here(coordinator) => {
+                    let handled = self.handle_here(&coordinator, waited);
+                    let in_time = timeout_at(self.deadline, handled).await;
+                    in_time.unwrap_or_else(|_| Err(not_in_time(self.subject)))
+                }
+                CoordinatorLocation::At(leader) => self.forward(leader, waited).await,
             }
-            Err(error)
-                if may_repeat::<C>(&error, origin) && Instant::now() + RETRY_DELAY < deadline =>
-            {
-                node.refuse_when_stopping()?;
-                sleep(RETRY_DELAY).await;
-            }
-            result => return result,
+        });
+        if self.reads_copy {
+            majority::unless_lost(node, group, handled).await
+        } else {
+            majority::change_unless_lost(node, group, handled).await
+        }
+    }
+
+    /// Handles the call with this node's replica if it may, after `error` has reported that the majority is missing.
+    async fn read_copy(
+        &self,
+        group: RaftGroupId,
+        error: ApiError,
+    ) -> Result<AnyResponse, ApiError> {
+        if !self.reads_copy {
+            return Err(error);
+        }
+        let Some(copy) = self.node.raft.coordinator(group) else {
+            return Err(error);
+        };
+        majority::use_copy(self.node, group, self.origin, error)?;
+        self.attempts
+            .handle(&copy, self.origin, Duration::ZERO)
+            .await
+    }
+
+    /// Whether this node may retry the call. A forwarded call is retried by the node that has forwarded it.
+    fn may_retry(&self, error: &ApiError) -> bool {
+        let is_transient = match error.code {
+            ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown => true,
+            ErrorCode::ResultUnknown => self.may_repeat,
+            _ => false,
+        };
+        is_transient && !self.origin.is_node() && Instant::now() + RETRY_DELAY < self.deadline
+    }
+
+    async fn handle_here(
+        &self,
+        coordinator: &Coordinator,
+        waited: Duration,
+    ) -> Result<AnyResponse, ApiError> {
+        let settled = if self.only_reads {
+            coordinator.confirm_leading().await
+        } else {
+            coordinator.wait_settled().await
+        };
+        settled.map_err(|error| errors::from_propose(&error))?;
+        self.attempts.handle(coordinator, self.origin, waited).await
+    }
+
+    async fn forward(&self, leader: NodeId, waited: Duration) -> Result<AnyResponse, ApiError> {
+        let peers = &self.node.peers;
+        let channel = peers.channel(leader).await?;
+        let timeout = self.deadline.saturating_duration_since(Instant::now());
+        let message = self.attempts.encode(waited);
+        let mut request = self.origin.forward(message, peers.cluster(), timeout);
+        if self.reads_copy {
+            request = self.origin.offer_copy(request);
+        }
+        self.node.meters.forwarded.increment(1);
+        match call_encoded(channel, self.method, request).await {
+            Ok(response) => Ok(AnyResponse::Forwarded(self.origin.note_response(response))),
+            Err(status) if self.may_repeat => Err(peers.failed_to_read(leader, &status)),
+            Err(status) => Err(peers.failed(leader, &status)),
         }
     }
 }
 
-/// Processes or forwards the call once.
-async fn attempt<C: CoordinatorCall>(
-    service: &C::Service,
-    call: C,
-    placed: &Partition,
-    subject: &C::Subject,
-    origin: &Origin,
-    deadline: Instant,
-) -> Result<C::Response, ApiError> {
-    let (node, group) = (service.node(), placed.raft_group);
-    let location = find_leader(node, placed, origin, subject, deadline);
-    let location = majority::unless_lost(node, group, location).await?;
-    let handled = Box::pin(async {
-        match location {
-            CoordinatorLocation::Here(coordinator) => {
-                let handled = handle_here(service, call, &coordinator, subject, origin);
-                let in_time = timeout_at(deadline, handled).await;
-                in_time.unwrap_or_else(|_| Err(not_in_time(subject)))
-            }
-            CoordinatorLocation::At(leader) => forward(node, leader, call, origin, deadline).await,
-        }
-    });
-    if C::READS_COPY {
-        majority::unless_lost(node, group, handled).await
-    } else {
-        majority::change_unless_lost(node, group, handled).await
-    }
-}
-
-/// Whether this node may retry the call. A forwarded call is retried by the node that has forwarded it.
-fn may_repeat<C: CoordinatorCall>(error: &ApiError, origin: &Origin) -> bool {
-    let is_transient = match error.code {
-        ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown => true,
-        ErrorCode::ResultUnknown => C::MAY_REPEAT,
-        _ => false,
-    };
-    is_transient && !origin.is_node()
-}
-
-async fn handle_here<C: CoordinatorCall>(
-    service: &C::Service,
-    call: C,
-    coordinator: &Coordinator,
-    subject: &C::Subject,
-    origin: &Origin,
-) -> Result<C::Response, ApiError> {
-    let settled = if C::ONLY_READS {
-        coordinator.confirm_leading().await
-    } else {
-        coordinator.wait_settled().await
-    };
-    settled.map_err(|error| errors::from_propose(&error))?;
-    call.handle(service, coordinator, subject.clone(), origin)
-        .await
-}
-
-async fn forward<C: CoordinatorCall>(
-    node: &Node,
-    leader: NodeId,
-    call: C,
-    origin: &Origin,
-    deadline: Instant,
-) -> Result<C::Response, ApiError> {
-    let channel = node.peers.channel(leader).await?;
-    let client = C::Subject::client(channel);
-    let timeout = deadline.saturating_duration_since(Instant::now());
-    let mut request = origin.forward(call, node.peers.cluster(), timeout);
-    if C::READS_COPY {
-        request = origin.offer_copy(request);
-    }
-    node.meters.forwarded.increment(1);
-    match C::forward(request, client).await {
-        Ok(response) => Ok(origin.note_response(response)),
-        Err(status) if C::MAY_REPEAT => Err(node.peers.failed_to_read(leader, &status)),
-        Err(status) => Err(node.peers.failed(leader, &status)),
-    }
-}
-
-fn find_leader<'a, S: Coordinated>(
+fn find_leader<'a>(
     node: &'a Node,
     placed: &'a Partition,
     origin: &'a Origin,
-    subject: &'a S,
+    subject: &'a dyn Coordinated,
     deadline: Instant,
 ) -> BoxFuture<'a, Result<CoordinatorLocation, ApiError>> {
     Box::pin(async move {
@@ -266,7 +337,7 @@ fn any_replica(node: &Node, placed: &Partition, origin: &Origin) -> Option<Coord
         .map(CoordinatorLocation::At)
 }
 
-fn not_in_time<S: Coordinated>(subject: &S) -> ApiError {
+fn not_in_time(subject: &dyn Coordinated) -> ApiError {
     let message = format!(
         "a majority of the coordinator's replicas for {} did not confirm the request in time: it may still be applied",
         subject.described()

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use flotilla_protocol::ApiError;
 use flotilla_quota::Rate;
-use tonic::Request;
+use futures::future::BoxFuture;
+use tonic::{Request, Response, Status};
 
 use super::{Access, ApiService, Audit, Call, Route};
 use crate::core::audit::Noted;
@@ -13,45 +14,79 @@ use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::quotas::partitions;
 
-/// Serves the calls of one gRPC service.
-pub(crate) struct Dispatcher<S>(Arc<S>);
+/// A call that has arrived, whatever its type. Its result is a `T`, which is the encoded response for all unary calls.
+pub(super) trait AnyCall<T>: Send {
+    fn node(&self) -> &Node;
+    fn audit(&self) -> Audit;
+    fn requirements(&self) -> Requirements;
+    fn check_available(&self) -> BoxFuture<'_, Result<(), ApiError>>;
+    fn run(
+        self: Box<Self>,
+        origin: Origin,
+        noted: Option<Noted>,
+    ) -> BoxFuture<'static, Result<T, ApiError>>;
+}
 
-impl<S: ApiService> Dispatcher<S> {
-    pub(crate) fn new(service: impl Into<Arc<S>>) -> Self {
-        Self(service.into())
+/// What must be checked before a call runs.
+pub(super) struct Requirements {
+    same_cluster: bool,
+    registered_node: bool,
+    written_bytes: usize,
+}
+
+/// A call with the state of its service.
+pub(super) struct ReceivedCall<C: Call, T> {
+    pub(super) service: Arc<C::Service>,
+    pub(super) call: C,
+    pub(super) encode: fn(C::Response) -> T,
+}
+
+/// Handles a call with a stream. [`GrpcService`](super::GrpcService) does this for unary calls.
+pub(crate) async fn dispatch_stream<C: Call>(
+    service: Arc<C::Service>,
+    request: Request<C>,
+) -> Result<Response<C::Response>, Status> {
+    let (metadata, extensions, call) = request.into_parts();
+    let received = ReceivedCall {
+        service,
+        call,
+        encode: std::convert::identity,
+    };
+    let head = Request::from_parts(metadata, extensions, ());
+    Ok(dispatch(head, Box::new(received)).await?)
+}
+
+/// `head` has the headers and extensions of the request.
+pub(super) async fn dispatch<T>(
+    head: Request<()>,
+    call: Box<dyn AnyCall<T>>,
+) -> Result<Response<T>, ApiError> {
+    let noted = note_change(&head, &*call);
+    let requirements = call.requirements();
+    if requirements.same_cluster {
+        Origin::check_cluster(head.metadata(), call.node().peers.cluster())?;
     }
-
-    pub(crate) async fn dispatch<C: Call<Service = S>>(
-        &self,
-        request: Request<C>,
-    ) -> Result<C::Response, ApiError> {
-        let noted = note_change(&request);
-        if C::CHECKS_CLUSTER {
-            Origin::check_cluster(request.metadata(), self.0.node().peers.cluster())?;
-        }
-        let origin = Origin::of(&request);
-        let call = request.into_inner();
-        if !S::SERVES_UNREGISTERED && !call.serves_unregistered() {
-            majority::require_registered(self.0.node(), &origin).await?;
-        }
-        C::check_available(&*self.0).await?;
-        let copy_note = origin.copy_note();
-        if let Some(payer) = origin.payer().filter(|_| call.written_bytes() > 0) {
-            payer.admit(Rate::Write, call.written_bytes()).await?;
-        }
-        let caller = origin
-            .payer()
-            .map_or_else(|| origin.caller(), |payer| &payer.principal);
-        let response =
-            partitions::on_behalf_of(caller.clone(), route(&*self.0, call, origin)).await;
-        let response = response.map_err(|error| match copy_note {
-            Some(note) => note.qualify(error),
-            None => error,
-        })?;
-        if let Some(noted) = noted {
-            noted.amend(|change| C::amend_audit(change, &response));
-        }
-        Ok(response)
+    let origin = Origin::of(&head);
+    drop(head);
+    if requirements.registered_node {
+        majority::require_registered(call.node(), &origin).await?;
+    }
+    call.check_available().await?;
+    if let Some(payer) = origin.payer()
+        && requirements.written_bytes > 0
+    {
+        payer.admit(Rate::Write, requirements.written_bytes).await?;
+    }
+    let caller = match origin.payer() {
+        Some(payer) => payer.principal.clone(),
+        None => origin.caller().clone(),
+    };
+    match partitions::on_behalf_of(caller, call.run(origin.clone(), noted)).await {
+        Ok(message) => Ok(origin.respond(message)),
+        Err(error) => match origin.copy_note() {
+            Some(note) => Err(note.qualify(error)),
+            None => Err(error),
+        },
     }
 }
 
@@ -69,13 +104,49 @@ pub(crate) async fn route<C: Call>(
     C::Route::run(service, call, origin).await
 }
 
+impl<C: Call, T: 'static> AnyCall<T> for ReceivedCall<C, T> {
+    fn node(&self) -> &Node {
+        self.service.node()
+    }
+
+    fn audit(&self) -> Audit {
+        self.call.audit()
+    }
+
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            same_cluster: C::CHECKS_CLUSTER,
+            registered_node: !C::Service::SERVES_UNREGISTERED && !self.call.serves_unregistered(),
+            written_bytes: self.call.written_bytes(),
+        }
+    }
+
+    fn check_available(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        C::check_available(&self.service)
+    }
+
+    fn run(
+        self: Box<Self>,
+        origin: Origin,
+        noted: Option<Noted>,
+    ) -> BoxFuture<'static, Result<T, ApiError>> {
+        Box::pin(async move {
+            let response = route(&*self.service, self.call, origin).await?;
+            if let Some(noted) = noted {
+                noted.amend(&|change| C::amend_audit(change, &response));
+            }
+            Ok((self.encode)(response))
+        })
+    }
+}
+
 /// `None` if the call is not audited, or if this node keeps no audit log for it.
-fn note_change<C: Call>(request: &Request<C>) -> Option<Noted> {
-    let noted = request.extensions().get::<Noted>()?;
-    let Audit::Entry(change) = request.get_ref().audit() else {
+fn note_change<T>(head: &Request<()>, call: &dyn AnyCall<T>) -> Option<Noted> {
+    let noted = head.extensions().get::<Noted>()?;
+    let Audit::Entry(change) = call.audit() else {
         return None;
     };
-    noted.set(change, request.extensions());
+    noted.set(change, head.extensions());
     Some(noted.clone())
 }
 

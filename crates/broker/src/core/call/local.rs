@@ -1,6 +1,7 @@
 //! Calls that begin on the node that receives them.
 
 use flotilla_protocol::ApiError;
+use futures::future::BoxFuture;
 
 use super::{Call, Route};
 use crate::core::node::Node;
@@ -30,7 +31,7 @@ impl<C: LocalCall> Route<C> for Local {
         service: &C::Service,
         call: C,
         origin: Origin,
-    ) -> impl Future<Output = Result<C::Response, ApiError>> + Send {
-        call.handle(service, origin)
+    ) -> BoxFuture<'_, Result<C::Response, ApiError>> {
+        Box::pin(call.handle(service, origin))
     }
 }

@@ -1,21 +1,24 @@
 //! The trait that every gRPC call implements, and the dispatcher that enforces it.
 //!
 //! ```text
-//!   tonic ── Dispatcher ── audit ── validate ── access ──┬── Local: a handler on this node
+//!   tonic ── dispatcher ── audit ── validate ── access ──┬── Local: a handler on this node
 //!                                                        ├── ToCoordinator: the leader of a coordinator
 //!                                                        └── ToPartitionLeader: the leader of a partition
 //! ```
 //!
-//! The traits that tonic generates are implemented only for [`Dispatcher`], in [`crate::registry`]. Therefore, a call without an
-//! implementation of [`Call`] does not compile.
+//! [`crate::registry`] serves every unary call that `proto/` declares. Therefore, a call without an implementation of [`Call`] does
+//! not compile. The dispatcher and the routes see calls as trait objects, so each call adds little machine code to its handler.
 
+mod any_response;
 mod coordinator;
 mod dispatcher;
+mod grpc_service;
 mod local;
 mod partition_leader;
 
-use flotilla_protocol::ApiError;
+use flotilla_protocol::{ApiError, Rpc};
 use flotilla_state::access::{AccessAction, Resource};
+use futures::future::BoxFuture;
 
 use crate::core::audit::Change;
 use crate::core::node::Node;
@@ -24,17 +27,15 @@ use crate::core::origin::Origin;
 pub(crate) use coordinator::{
     CoordinatorCall, RESPONSE_TIMEOUT, ToCoordinator, not_leader, remaining_wait_ms,
 };
-pub(crate) use dispatcher::{Dispatcher, route};
+pub(crate) use dispatcher::{dispatch_stream, route};
+pub(crate) use grpc_service::{GrpcService, StreamingCall};
 pub(crate) use local::{Local, LocalCall};
 pub(crate) use partition_leader::{LeaderCall, ToPartitionLeader, call_leader};
 
 /// A gRPC call. It is implemented on the type of the request.
-pub(crate) trait Call: Sized + Send + 'static {
+pub(crate) trait Call: Rpc + Sized + Send + 'static {
     /// The service whose state the handler gets.
     type Service: ApiService;
-
-    /// The message or stream, or a [`tonic::Response`] if the call sets headers.
-    type Response: Send;
 
     /// Where the call is handled. Each route requires a further trait, which has the handler.
     type Route: Route<Self>;
@@ -42,10 +43,12 @@ pub(crate) trait Call: Sized + Send + 'static {
     /// Whether the call is refused if a node of another cluster has sent it.
     const CHECKS_CLUSTER: bool = true;
 
+    /// Whether the call counts against the quota on requests. Calls that keep a session alive do not: if they were late, members and
+    /// instances would lose their sessions, and work would be repeated. Neither do the calls that let a principal find out why it is slow.
+    const COUNTS_AS_REQUEST: bool = true;
+
     /// A call that must not wait for [`ApiService::check_available`] makes its own check.
-    fn check_available(
-        service: &Self::Service,
-    ) -> impl Future<Output = Result<(), ApiError>> + Send {
+    fn check_available(service: &Self::Service) -> BoxFuture<'_, Result<(), ApiError>> {
         service.check_available()
     }
 
@@ -108,8 +111,8 @@ pub(crate) trait ApiService: Send + Sync + 'static {
     fn node(&self) -> &Node;
 
     /// Refuses all gRPC calls of the service, for example until all nodes support it.
-    fn check_available(&self) -> impl Future<Output = Result<(), ApiError>> + Send {
-        std::future::ready(Ok(()))
+    fn check_available(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(std::future::ready(Ok(())))
     }
 }
 
@@ -123,7 +126,7 @@ pub(crate) trait Route<C: Call> {
         service: &C::Service,
         call: C,
         origin: Origin,
-    ) -> impl Future<Output = Result<C::Response, ApiError>> + Send;
+    ) -> BoxFuture<'_, Result<C::Response, ApiError>>;
 }
 
 impl From<Option<Change>> for Audit {

@@ -2,17 +2,19 @@
 
 use std::time::Duration;
 
-use flotilla_protocol::ApiError;
+use bytes::Bytes;
+use flotilla_protocol::{ApiError, Method, WireMessage};
 use flotilla_raft::{AppendError, Partition};
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicName};
+use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
+use super::any_response::AnyResponse;
 use super::{ApiService, Call, Route};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
-use crate::core::router::{Forwarding, LeaderLocation};
+use crate::core::peers::call_encoded;
+use crate::core::router::{Forwarding, LeaderLocation, Located};
 use crate::core::{errors, majority};
 
 /// How long a call may take, the search for the leader included.
@@ -23,7 +25,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 pub(crate) struct ToPartitionLeader;
 
 /// A call to the leader of a partition. It must be idempotent, so that it can be retried after any error.
-pub(crate) trait LeaderCall: Call + Clone + Sync {
+pub(crate) trait LeaderCall:
+    Call<Response: WireMessage> + WireMessage + Clone + Sync
+{
     fn topic(&self) -> &str;
     fn partition(&self) -> PartitionIndex;
     /// Whether the client has disabled forwarding.
@@ -36,11 +40,17 @@ pub(crate) trait LeaderCall: Call + Clone + Sync {
         node: &Node,
         partition: &Partition,
     ) -> impl Future<Output = Result<Self::Response, AppendError>> + Send;
+}
 
-    fn forward(
-        request: Request<Self>,
-        channel: Channel,
-    ) -> impl Future<Output = Result<Response<Self::Response>, Status>> + Send;
+/// A [`LeaderCall`], whatever its type.
+trait AnyLeaderCall: Sync {
+    fn method(&self) -> Method;
+    fn encode(&self) -> Bytes;
+    fn handle_at<'a>(
+        &self,
+        node: &'a Node,
+        partition: &'a Partition,
+    ) -> BoxFuture<'a, Result<AnyResponse, AppendError>>;
 }
 
 impl<C: LeaderCall> Route<C> for ToPartitionLeader {
@@ -50,8 +60,34 @@ impl<C: LeaderCall> Route<C> for ToPartitionLeader {
         Ok(())
     }
 
-    async fn run(service: &C::Service, call: C, origin: Origin) -> Result<C::Response, ApiError> {
-        call_leader(service.node(), call, &origin).await
+    fn run(
+        service: &C::Service,
+        call: C,
+        origin: Origin,
+    ) -> BoxFuture<'_, Result<C::Response, ApiError>> {
+        Box::pin(async move { call_leader(service.node(), call, &origin).await })
+    }
+}
+
+impl<C: LeaderCall> AnyLeaderCall for C {
+    fn method(&self) -> Method {
+        C::METHOD
+    }
+
+    fn encode(&self) -> Bytes {
+        self.to_bytes()
+    }
+
+    fn handle_at<'a>(
+        &self,
+        node: &'a Node,
+        partition: &'a Partition,
+    ) -> BoxFuture<'a, Result<AnyResponse, AppendError>> {
+        let call = self.clone();
+        Box::pin(async move {
+            let response = call.handle(node, partition).await?;
+            Ok(AnyResponse::Handled(Box::new(response)))
+        })
     }
 }
 
@@ -63,16 +99,25 @@ pub(crate) async fn call_leader<C: LeaderCall>(
 ) -> Result<C::Response, ApiError> {
     let name = TopicName::parse(call.topic())?;
     let located = node.locate(&name, call.partition()).await?;
-    let deadline = Instant::now() + TIMEOUT;
     let forwarding = Forwarding::of(origin, call.no_forward());
+    let response = Box::pin(run_at_leader(node, &call, &located, forwarding, origin)).await?;
+    response.into_message()
+}
+
+async fn run_at_leader(
+    node: &Node,
+    call: &dyn AnyLeaderCall,
+    located: &Located,
+    forwarding: Forwarding,
+    origin: &Origin,
+) -> Result<AnyResponse, ApiError> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let result = match node.route_to_leader(&located, forwarding, deadline).await? {
-            LeaderLocation::Here(partition) => {
-                handle_here(node, &partition, call.clone(), deadline).await
-            }
+        let result = match node.route_to_leader(located, forwarding, deadline).await? {
+            LeaderLocation::Here(partition) => handle_here(node, &partition, call, deadline).await,
             LeaderLocation::At(leader) => tokio::select! {
                 biased;
-                result = forward(node, leader, call.clone(), origin, deadline) => result,
+                result = forward(node, leader, call, origin, deadline) => result,
                 () = node.until_replaced(leader, located.group) => Err(ApiError::new(
                     ErrorCode::ResultUnknown,
                     format!("node {leader} does not answer, and no longer leads"),
@@ -93,15 +138,15 @@ pub(crate) async fn call_leader<C: LeaderCall>(
 }
 
 /// A newly elected leader must first apply everything that earlier leaders committed.
-async fn handle_here<C: LeaderCall>(
+async fn handle_here(
     node: &Node,
     partition: &Partition,
-    call: C,
+    call: &dyn AnyLeaderCall,
     deadline: Instant,
-) -> Result<C::Response, ApiError> {
+) -> Result<AnyResponse, ApiError> {
     let handled = async {
         partition.wait_settled().await?;
-        call.handle(node, partition).await
+        call.handle_at(node, partition).await
     };
     match timeout_at(deadline, handled).await {
         Ok(result) => result.map_err(|error| errors::from_append(&error)),
@@ -112,21 +157,21 @@ async fn handle_here<C: LeaderCall>(
     }
 }
 
-async fn forward<C: LeaderCall>(
+async fn forward(
     node: &Node,
     leader: NodeId,
-    call: C,
+    call: &dyn AnyLeaderCall,
     origin: &Origin,
     deadline: Instant,
-) -> Result<C::Response, ApiError> {
+) -> Result<AnyResponse, ApiError> {
     let channel = node.peers.channel(leader).await?;
     let timeout = deadline.saturating_duration_since(Instant::now());
-    let request = origin.forward(call, node.peers.cluster(), timeout);
+    let request = origin.forward(call.encode(), node.peers.cluster(), timeout);
     node.meters.forwarded.increment(1);
-    let response = C::forward(request, channel)
+    let response = call_encoded(channel, call.method(), request)
         .await
         .map_err(|status| node.peers.failed_to_read(leader, &status))?;
-    Ok(response.into_inner())
+    Ok(AnyResponse::Forwarded(response.into_inner()))
 }
 
 fn may_retry(error: &ApiError, origin: &Origin) -> bool {

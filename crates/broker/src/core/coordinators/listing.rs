@@ -4,18 +4,18 @@
 
 use std::time::Duration;
 
-use flotilla_protocol::{ApiError, MissingMajority};
+use flotilla_protocol::{ApiError, MissingMajority, Rpc, WireMessage};
 use flotilla_raft::Coordinator;
 use flotilla_types::{ErrorCode, NodeId, RaftGroupId};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::Response;
 
 use super::placement::coordinators_here;
 use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 
 /// Number of coordinators that a response covers. The node that collects the responses uses it to check that
 /// none is missing.
@@ -31,7 +31,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// An item of a list whose parts are on the leaders of all coordinators.
 pub(crate) trait Listing: Sized + Send + 'static {
     /// The request to another node for its part.
-    type Request: Send;
+    type Request: Rpc<Response: WireMessage> + WireMessage + Default;
 
     /// What the leader of a coordinator knows about the items besides the replicated state.
     type Source: Sync;
@@ -44,13 +44,8 @@ pub(crate) trait Listing: Sized + Send + 'static {
         Self::led(node, source, coordinator)
     }
 
-    fn request() -> Self::Request;
-
-    /// Requests the items of the coordinators that another node leads.
-    fn ask(
-        request: Request<Self::Request>,
-        channel: Channel,
-    ) -> impl Future<Output = Result<Listed<Self>, Status>> + Send;
+    /// Reads the items of the coordinators that another node leads.
+    fn read(response: Response<<Self::Request as Rpc>::Response>) -> Listed<Self>;
 }
 
 /// The items of some coordinators.
@@ -83,6 +78,7 @@ pub(crate) async fn list_coordinated<T: Listing>(
             add_copies(node, source, &lost, &mut listed);
         }
         if origin.local_only() {
+            origin.add_response_header(COORDINATORS_HEADER, listed.coordinators.into());
             return Ok(listed);
         }
         let reader = Origin::node_with(origin.copy_note().filter(|_| uses_copies));
@@ -174,13 +170,16 @@ async fn ask_for_list<T: Listing>(node: &Node, peer: NodeId, reader: &Origin) ->
     let Ok(channel) = node.peers.channel(peer).await else {
         return Listed::default();
     };
-    let request = Origin::ask_only(T::request(), node.peers.cluster(), ASK_TIMEOUT);
+    let request = Origin::ask_only(T::Request::default(), node.peers.cluster(), ASK_TIMEOUT);
     let request = reader.offer_copy(request);
-    T::ask(request, channel).await.unwrap_or_else(|status| {
-        let error = node.peers.failed_to_read(peer, &status);
-        tracing::debug!(%peer, %error, "cannot get the groups or jobs of a node");
-        Listed::default()
-    })
+    match call_peer(channel, request).await {
+        Ok(response) => T::read(response),
+        Err(status) => {
+            let error = node.peers.failed_to_read(peer, &status);
+            tracing::debug!(%peer, %error, "cannot get the groups or jobs of a node");
+            Listed::default()
+        }
+    }
 }
 
 impl<T> Listed<T> {
@@ -192,13 +191,6 @@ impl<T> Listed<T> {
             coordinators: count.unwrap_or(0),
             parts: parts(response.into_inner()),
         }
-    }
-
-    pub(crate) fn into_response<M>(self, message: impl FnOnce(Vec<T>) -> M) -> Response<M> {
-        let mut response = Response::new(message(self.parts));
-        let count = self.coordinators.into();
-        response.metadata_mut().insert(COORDINATORS_HEADER, count);
-        response
     }
 }
 

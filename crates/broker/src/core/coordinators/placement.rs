@@ -3,32 +3,24 @@
 use std::fmt::Display;
 
 use flotilla_protocol::ApiError;
-use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, SERVICE_LIST_BYTES_MAX};
-use flotilla_protocol::v1::consumer_groups_client::ConsumerGroupsClient;
-use flotilla_protocol::v1::jobs_client::JobsClient;
-use flotilla_protocol::v1::services_client::ServicesClient;
 use flotilla_raft::Coordinator;
 use flotilla_state::metadata::{MetadataCommand, MetadataState, Partition};
 use flotilla_types::{ErrorCode, GroupId, JobName, NameError, ServiceType};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
-use tonic::transport::Channel;
 
 use crate::core::node::Node;
 
 /// An object that belongs to one coordinator.
-pub(crate) trait Coordinated: Clone + Display + Send + Sync + 'static {
+pub(crate) trait Coordinated: Display + Send + Sync + 'static {
+    fn parse(name: &str) -> Result<Self, NameError>
+    where
+        Self: Sized;
+
     /// The kind of the object, for error messages.
-    const KIND: &'static str;
-
-    /// The gRPC client of the service for these objects.
-    type Client: Send;
-
-    fn parse(name: &str) -> Result<Self, NameError>;
+    fn kind(&self) -> &'static str;
 
     fn name(&self) -> &str;
-
-    fn client(channel: Channel) -> Self::Client;
 
     /// `None` if there are no coordinators yet.
     fn coordinator_in<'a>(&self, metadata: &'a MetadataState) -> Option<&'a Partition> {
@@ -37,65 +29,56 @@ pub(crate) trait Coordinated: Clone + Display + Send + Sync + 'static {
 
     /// The object as it is named in error messages.
     fn described(&self) -> String {
-        format!("{} {self}", Self::KIND)
+        format!("{} {self}", self.kind())
     }
 }
 
 impl Coordinated for GroupId {
-    const KIND: &'static str = "consumer group";
-    type Client = ConsumerGroupsClient<Channel>;
-
     fn parse(name: &str) -> Result<Self, NameError> {
         Self::parse(name)
     }
 
-    fn name(&self) -> &str {
-        self.as_str()
+    fn kind(&self) -> &'static str {
+        "consumer group"
     }
 
-    fn client(channel: Channel) -> Self::Client {
-        ConsumerGroupsClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+    fn name(&self) -> &str {
+        self.as_str()
     }
 }
 
 impl Coordinated for JobName {
-    const KIND: &'static str = "job";
-    type Client = JobsClient<Channel>;
-
     fn parse(name: &str) -> Result<Self, NameError> {
         Self::parse(name)
     }
 
-    fn name(&self) -> &str {
-        self.as_str()
+    fn kind(&self) -> &'static str {
+        "job"
     }
 
-    fn client(channel: Channel) -> Self::Client {
-        JobsClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+    fn name(&self) -> &str {
+        self.as_str()
     }
 }
 
 impl Coordinated for ServiceType {
-    const KIND: &'static str = "service";
-    type Client = ServicesClient<Channel>;
-
     fn parse(name: &str) -> Result<Self, NameError> {
         Self::parse(name)
+    }
+
+    fn kind(&self) -> &'static str {
+        "service"
     }
 
     fn name(&self) -> &str {
         self.as_str()
     }
-
-    fn client(channel: Channel) -> Self::Client {
-        ServicesClient::new(channel).max_decoding_message_size(SERVICE_LIST_BYTES_MAX)
-    }
 }
 
 /// The placement of the object's coordinator. The first group or job in a cluster creates all coordinators.
-pub(crate) fn coordinator_of<'a, C: Coordinated>(
+pub(crate) fn coordinator_of<'a>(
     node: &'a Node,
-    subject: &'a C,
+    subject: &'a dyn Coordinated,
     deadline: Instant,
 ) -> BoxFuture<'a, Result<Partition, ApiError>> {
     Box::pin(async move {
@@ -127,7 +110,7 @@ pub(crate) fn coordinators_here(node: &Node) -> Vec<Coordinator> {
         .collect()
 }
 
-pub(crate) fn no_leader<C: Coordinated>(subject: &C) -> ApiError {
+pub(crate) fn no_leader(subject: &dyn Coordinated) -> ApiError {
     ApiError::new(
         ErrorCode::LeaderNotAvailable,
         format!(

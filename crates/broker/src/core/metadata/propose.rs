@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
-use flotilla_protocol::internal::v1::metadata_link_client::MetadataLinkClient;
 use flotilla_protocol::internal::v1::propose_response::Outcome;
 use flotilla_raft::ProposeError;
 use flotilla_state::metadata::{MetadataCommand, MetadataOutcome};
@@ -18,6 +17,7 @@ use super::founding::found_if_new;
 use super::placing::await_first_zones;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 use crate::core::quotas::partitions;
 use crate::core::{errors, majority};
 
@@ -165,7 +165,7 @@ impl Node {
         let timeout = deadline.saturating_duration_since(Instant::now());
         let request = self.propose_request(command);
         let request = Origin::default().forward(request, self.peers.cluster(), timeout);
-        match MetadataLinkClient::new(channel).propose(request).await {
+        match call_peer(channel, request).await {
             Ok(response) => read_response(response.into_inner()),
             Err(status) => Err(self.peers.failed(leader, &status)),
         }
@@ -186,7 +186,7 @@ impl Node {
         let mut request = tonic::Request::new(self.propose_request(command));
         request.set_timeout(timeout);
         Origin::name_cluster(request.metadata_mut(), self.peers.cluster());
-        match MetadataLinkClient::new(channel).propose(request).await {
+        match call_peer(channel, request).await {
             Ok(response) => read_response(response.into_inner()),
             Err(status) => Err(ApiError::from_status(&status)),
         }
@@ -269,7 +269,7 @@ impl Node {
         let timeout = deadline.saturating_duration_since(Instant::now());
         let request = internal::GetVersionRequest {};
         let request = Origin::default().forward(request, self.peers.cluster(), timeout);
-        match MetadataLinkClient::new(channel).get_version(request).await {
+        match call_peer(channel, request).await {
             Ok(response) => Ok(response.into_inner().version),
             Err(status) => Err(self.peers.failed_to_read(leader, &status)),
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use flotilla_protocol::{ApiError, PacedByInterface, read_timeout};
+use flotilla_protocol::{ApiError, Method, PacedByInterface, Rpc, read_timeout, v1};
 use flotilla_quota::{Rate, Seat};
 use flotilla_types::Principal;
 use tonic::Status;
@@ -19,40 +19,28 @@ use super::interface_payer;
 use crate::core::node::Node;
 use crate::core::usage::Payer;
 
-/// These calls are never counted. If they were late, members and instances would lose their sessions, and work would be
-/// repeated. The calls about quotas let a principal find out why it is slow.
-const FREE_CALLS: &[&str] = &[
-    "ConsumerGroups/CommitOffsets",
-    "ConsumerGroups/Heartbeat",
-    "ConsumerGroups/JoinGroup",
-    "ConsumerGroups/LeaveGroup",
-    "Jobs/AnswerQuestion",
-    "Jobs/ReleaseJob",
-    "Jobs/RenewJob",
-    "Quotas/ChangeQuotas",
-    "Quotas/DescribeQuotaUsage",
-    "Quotas/ListQuotas",
-    "ServiceMessages/ReplyToCall",
-    "Services/DeregisterInstance",
-    "Services/RenewInstance",
-];
 /// Every client begins with this call. Without authentication, it is free, because the caller may be an administrator.
-const FIRST_CALL: &str = "Metadata/GetMetadata";
+const FIRST_CALL: Method = v1::GetMetadataRequest::METHOD;
 
-/// For the client port.
-pub(crate) fn for_clients(routes: Routes, node: &Arc<Node>) -> Routes {
-    through(routes, node, true)
+/// For the client port. The `free_calls` do not count as requests.
+pub(crate) fn for_clients(routes: Routes, node: &Arc<Node>, mut free_calls: Vec<Method>) -> Routes {
+    if node.authenticator.is_none() {
+        free_calls.push(FIRST_CALL);
+    }
+    let layer = QuotaLayer {
+        node: Arc::clone(node),
+        is_client_port: true,
+        free_calls: free_calls.into(),
+    };
+    Routes::from(routes.into_axum_router().layer(layer))
 }
 
 /// For the other interfaces of this process.
 pub(crate) fn for_interfaces(routes: Routes, node: &Arc<Node>) -> Routes {
-    through(routes, node, false)
-}
-
-fn through(routes: Routes, node: &Arc<Node>, is_client_port: bool) -> Routes {
     let layer = QuotaLayer {
         node: Arc::clone(node),
-        is_client_port,
+        is_client_port: false,
+        free_calls: Arc::default(),
     };
     Routes::from(routes.into_axum_router().layer(layer))
 }
@@ -61,6 +49,7 @@ fn through(routes: Routes, node: &Arc<Node>, is_client_port: bool) -> Routes {
 struct QuotaLayer {
     node: Arc<Node>,
     is_client_port: bool,
+    free_calls: Arc<[Method]>,
 }
 
 impl QuotaLayer {
@@ -95,8 +84,7 @@ impl QuotaLayer {
     }
 
     fn is_free(&self, path: &str) -> bool {
-        let call = path.strip_prefix("/flotilla.v1.").unwrap_or(path);
-        FREE_CALLS.contains(&call) || (call == FIRST_CALL && self.node.authenticator.is_none())
+        self.free_calls.iter().any(|call| call.path() == path)
     }
 }
 
@@ -144,19 +132,5 @@ where
                 Err(error) => Ok(Status::from(error).into_http()),
             }
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use flotilla_protocol::public_method;
-
-    use super::*;
-
-    #[test]
-    fn free_calls_exist() {
-        for call in FREE_CALLS.iter().chain([&FIRST_CALL]) {
-            assert_eq!(public_method(&format!("/flotilla.v1.{call}")), Some(*call));
-        }
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_config::QuotaKind;
-use flotilla_protocol::internal::v1::quota_link_client::QuotaLinkClient;
 use flotilla_protocol::internal::v1::{ReportUsageRequest, ReportUsageResponse};
 use flotilla_state::metadata::{NodeDuty, QuotaTable, Topic};
 use flotilla_types::{NodeId, Principal, RaftGroupId};
@@ -13,6 +12,7 @@ use tokio::time::timeout;
 
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
 use crate::core::usage::Sizes;
 
 const ASK_TIMEOUT: Duration = Duration::from_millis(1_200);
@@ -91,10 +91,10 @@ async fn ask(
     request: ReportUsageRequest,
 ) -> Option<ReportUsageResponse> {
     let asking = async {
-        let mut client = QuotaLinkClient::new(node.peers.channel(peer).await?);
+        let channel = node.peers.channel(peer).await?;
         // This timeout would close the connection, which other calls share. So it is the longer one.
         let request = Origin::ask_only(request, node.peers.cluster(), 2 * ASK_TIMEOUT);
-        let response = client.report_usage(request).await;
+        let response = call_peer(channel, request).await;
         response.map_err(|status| node.peers.failed_to_read(peer, &status))
     };
     let response = timeout(ASK_TIMEOUT, asking).await;

@@ -4,13 +4,9 @@ use std::fmt;
 
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
-use flotilla_protocol::internal::v1::kafka_groups_client::KafkaGroupsClient;
-use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{GroupId, NameError};
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::led_group::{KafkaCallError, LedGroup};
 use crate::api::groups::GroupService;
@@ -26,7 +22,6 @@ pub(crate) struct KafkaGroupId(GroupId);
 
 impl Call for internal::JoinClassicRequest {
     type Service = GroupService;
-    type Response = internal::JoinClassicResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -40,7 +35,6 @@ impl Call for internal::JoinClassicRequest {
 
 impl Call for internal::SyncClassicRequest {
     type Service = GroupService;
-    type Response = internal::SyncClassicResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -54,7 +48,6 @@ impl Call for internal::SyncClassicRequest {
 
 impl Call for internal::ClassicHeartbeatRequest {
     type Service = GroupService;
-    type Response = internal::KafkaOutcome;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -68,7 +61,6 @@ impl Call for internal::ClassicHeartbeatRequest {
 
 impl Call for internal::ConsumerHeartbeatRequest {
     type Service = GroupService;
-    type Response = internal::ConsumerHeartbeatResponse;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -82,7 +74,6 @@ impl Call for internal::ConsumerHeartbeatRequest {
 
 impl Call for internal::KafkaLeaveRequest {
     type Service = GroupService;
-    type Response = internal::KafkaOutcome;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -96,7 +87,6 @@ impl Call for internal::KafkaLeaveRequest {
 
 impl Call for internal::KafkaCommitRequest {
     type Service = GroupService;
-    type Response = internal::KafkaOutcome;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -114,7 +104,6 @@ impl Call for internal::KafkaCommitRequest {
 
 impl Call for internal::DeleteOffsetsRequest {
     type Service = GroupService;
-    type Response = internal::KafkaOutcome;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -135,7 +124,6 @@ impl Call for internal::DeleteOffsetsRequest {
 
 impl Call for internal::DescribeKafkaGroupRequest {
     type Service = GroupService;
-    type Response = internal::KafkaGroup;
     type Route = ToCoordinator;
 
     fn access(&self) -> Access<'_> {
@@ -181,13 +169,6 @@ macro_rules! coordinator_calls {
                 response.set_refusal(refusal);
                 Ok(response)
             }
-
-            async fn forward(
-                request: Request<Self>,
-                mut client: KafkaGroupsClient<Channel>,
-            ) -> Result<Response<Self::Response>, Status> {
-                client.$name(request).await
-            }
         })*
     };
 }
@@ -204,19 +185,16 @@ coordinator_calls! {
 }
 
 impl Coordinated for KafkaGroupId {
-    const KIND: &'static str = GroupId::KIND;
-    type Client = KafkaGroupsClient<Channel>;
-
     fn parse(name: &str) -> Result<Self, NameError> {
         GroupId::parse(name).map(Self)
     }
 
-    fn name(&self) -> &str {
-        self.0.as_str()
+    fn kind(&self) -> &'static str {
+        self.0.kind()
     }
 
-    fn client(channel: Channel) -> Self::Client {
-        KafkaGroupsClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+    fn name(&self) -> &str {
+        self.0.as_str()
     }
 }
 
