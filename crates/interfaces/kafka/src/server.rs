@@ -42,11 +42,10 @@ impl KafkaServer {
     /// [`KafkaConfig::drain_limit`].
     pub fn serve(
         self,
-        listener: impl Into<Port>,
+        listener: Port,
         security: Security,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
-        let listener = listener.into();
         let meters = Meters::new();
         let config = Arc::clone(&self.config);
         Box::pin(async move {

@@ -12,6 +12,7 @@ use flotilla_protocol::connector_progress_topic;
 use flotilla_secrets::SecretKeys;
 use flotilla_types::WorkName;
 use flotilla_worker::{Assignment, Clock, Configured, Journal, Supervisor, Work};
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -53,7 +54,15 @@ struct Connectors {
 
 /// Captures the changes of the connectors that are assigned to this node, until `stop` is cancelled. The client has to act for the
 /// node.
-pub async fn run(client: Client, config: CaptureConfig, stop: CancellationToken) {
+pub fn run(
+    client: Client,
+    config: CaptureConfig,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(supervise(client, config, stop))
+}
+
+async fn supervise(client: Client, config: CaptureConfig, stop: CancellationToken) {
     report::describe_metrics();
     crate::verify::describe_metrics();
     let (configured, receiver) = watch::channel(Arc::default());

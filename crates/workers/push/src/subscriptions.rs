@@ -13,6 +13,7 @@ use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
 use flotilla_types::WorkName;
 use flotilla_worker::{Assignment, Clock, Incarnation, JournalPlace, Supervisor, Work};
+use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -50,7 +51,11 @@ struct Push {
 
 /// Delivers the messages of the subscriptions that this node owns, until `stop` is cancelled. The client has to
 /// act for the node.
-pub async fn run(client: Client, config: PushConfig, stop: CancellationToken) {
+pub fn run(client: Client, config: PushConfig, stop: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(supervise(client, config, stop))
+}
+
+async fn supervise(client: Client, config: PushConfig, stop: CancellationToken) {
     report::describe_metrics();
     let (configured, receiver) = watch::channel(Arc::default());
     let node = config.node;

@@ -10,6 +10,7 @@ use flotilla_protocol::{schedule_job, schedule_progress_topic, scheduled_topic};
 use flotilla_worker::{
     Assignment, Clock, Configured, Incarnation, Journal, JournalPlace, Supervisor, Work,
 };
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -36,7 +37,15 @@ struct Schedule {
 }
 
 /// Publishes the scheduled messages of the jobs that this node owns, until `stop` is cancelled. The client has to act for the node.
-pub async fn run(client: Client, config: ScheduleConfig, stop: CancellationToken) {
+pub fn run(
+    client: Client,
+    config: ScheduleConfig,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(supervise(client, config, stop))
+}
+
+async fn supervise(client: Client, config: ScheduleConfig, stop: CancellationToken) {
     report::describe_metrics();
     let (configured, receiver) = watch::channel(Arc::default());
     let (node, mut partitions) = (config.node, config.partitions.clone());

@@ -60,14 +60,14 @@ impl HttpServer {
     /// have a response or after [`HttpConfig::drain_limit`].
     pub fn serve(
         self,
-        listener: impl Into<Port>,
+        listener: Port,
         security: Security,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         Box::pin(connections::serve(
             self.config,
             self.routes,
-            listener.into(),
+            listener,
             security,
             stop,
         ))

@@ -211,7 +211,8 @@ impl Port {
         let server = HttpServer::new(config, callers.clone(), node.clone(), text);
         let server = choose(server, node.clone());
         let stop = CancellationToken::new();
-        let serving = tokio::spawn(server.serve(listener, Security::default(), stop.clone()));
+        let serving =
+            tokio::spawn(server.serve(listener.into(), Security::default(), stop.clone()));
         Self {
             address,
             node,
