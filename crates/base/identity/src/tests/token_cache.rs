@@ -40,21 +40,3 @@ async fn refused_token_is_not_cached() {
     arrangement.clock.advance(Duration::from_secs(300));
     arrangement.verify(&later).await.unwrap();
 }
-
-#[tokio::test]
-#[ignore = "measures, and asserts nothing"]
-async fn measure_verification() {
-    let server = IssuerServer::start(&[&P384]).await;
-    let arrangement = Arrangement::start(vec![config_of(&server)]);
-    let draft = Draft::new(&server.issuer(), &P384);
-    let tokens: Vec<_> = (0..1_000)
-        .map(|i| draft.clone().claim("jti", i).sign(&P384))
-        .collect();
-    for what in ["checked", "remembered"] {
-        let start = tokio::time::Instant::now();
-        for token in &tokens {
-            arrangement.verify(token).await.unwrap();
-        }
-        println!("{what}: {:?} each", start.elapsed() / 1_000);
-    }
-}
