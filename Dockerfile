@@ -10,8 +10,8 @@ FROM rust:1.95-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends libclang-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
-# With `dev`, the build takes half the time, and the binary is not optimised.
-ARG PROFILE=dist
+# `dist` is the profile of releases, and takes longer. With `dev`, the binary is not optimised.
+ARG PROFILE=release
 # For `flotilla --version`, if the sources are not a clone.
 ARG SOURCE_COMMIT
 RUN .ci/rocksdb build && \

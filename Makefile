@@ -1,7 +1,7 @@
 # All development tasks. `make` lists them.
 #
-# Tests and daily work use the profile dev. Packages, images and benchmarks use the profile dist. The build cache is outside
-# of the clone, and all clones share it. RocksDB is compiled once per machine, see .ci/rocksdb.
+# Tests and daily work use the profile dev, `make build` uses release, and packages and published figures use dist. The build
+# cache is outside of the clone, and all clones share it. RocksDB is compiled once per machine, see .ci/rocksdb.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -13,9 +13,10 @@ export CARGO_TARGET_DIR ?= $(CACHE)/target
 export CCACHE_DIR ?= $(CACHE)/ccache
 DEV := $(CARGO_TARGET_DIR)/debug
 DIST := $(CARGO_TARGET_DIR)/dist
+# The profile of `make build`, and of the images, benchmarks and long runs that depend on it.
+BUILD_PROFILE ?= release
+OPTIMISED := $(CARGO_TARGET_DIR)/$(BUILD_PROFILE)
 BINARY := $(DEV)/flotilla
-# `make build` links the optimised binary here. Users have this directory in their PATH.
-INSTALLED := $(CARGO_TARGET_DIR)/release/flotilla
 
 # Debian packages for the build, in addition to Rust: a C++ compiler, and libclang to parse the header of RocksDB.
 PACKAGES := build-essential ccache libclang-dev
@@ -32,12 +33,14 @@ WITH_LIBRARIES = env $(CCACHE) $(ROCKSDB)
 CARGO = $(WITH_LIBRARIES) cargo
 
 # Always for the whole workspace. Cargo selects the features of dependencies according to the packages that it builds,
-# and another selection would compile most crates of the workspace again.
+# and another selection would compile most crates of the workspace again. Tests leave out the packages in benches/ and jepsen/
+# unless WITH_TOOLS is set, so these must not enable features that no other package has.
 BUILD = $(CARGO) build --locked --workspace
-TEST = $(CARGO) test --locked --workspace
+TOOLS := flotilla-benches flotilla-chaos flotilla-chaos-cluster flotilla-chaos-page flotilla-checker flotilla-proxy
+TEST = $(CARGO) test --locked --workspace $(if $(WITH_TOOLS),,$(addprefix --exclude=,$(TOOLS)))
 INTEGRATION = $(TEST) --test integration --
 # One package at a time, so that the binary gets no feature that only tests or benchmarks need.
-BUILD_DIST = $(CARGO) build --locked --profile dist --package
+BUILD_OPTIMISED = $(CARGO) build --locked --profile $(BUILD_PROFILE) --package
 
 # Images and long runs with faults use the optimised binary. .ci/run sets NODE_PROFILE=dev, because that build takes longer
 # than all its stages.
@@ -48,8 +51,8 @@ BUILD_CHAOS = $(BUILD) --bin chaos
 CHAOS_RATE := --rate 1500
 else
 NODE_TARGET := build
-NODE_DIRECTORY := $(DIST)
-BUILD_CHAOS = $(BUILD_DIST) flotilla-chaos
+NODE_DIRECTORY := $(OPTIMISED)
+BUILD_CHAOS = $(BUILD_OPTIMISED) flotilla-chaos
 endif
 CHAOS = FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(NODE_DIRECTORY)/chaos
 
@@ -76,9 +79,13 @@ deps: ## Install missing Debian packages, and compile RocksDB if necessary
 
 .PHONY: build
 build: deps ## Build the optimised binary `flotilla`, and print its path
-	@.ci/timed "build" $(BUILD_DIST) flotilla
-	@mkdir -p $(dir $(INSTALLED)) && ln -sf ../dist/flotilla $(INSTALLED)
-	@echo "built $(INSTALLED)"
+	@.ci/timed "build" $(BUILD_OPTIMISED) flotilla
+	@.ci/split-symbols $(OPTIMISED)/flotilla
+	@echo "built $(OPTIMISED)/flotilla"
+
+.PHONY: dist
+dist: ## Build the binary of a release, with link-time optimisation, and print its path
+	@$(MAKE) build BUILD_PROFILE=dist
 
 .PHONY: dev
 dev: deps ## Build the binary quickly and without optimisation, and print its path
@@ -90,11 +97,11 @@ image: $(NODE_TARGET) ## Build the Docker image flotilla:latest (and its base im
 	@.ci/with-docker cluster/image $(NODE_DIRECTORY)/flotilla
 
 .PHONY: package
-package: build ## Build a Debian package and a tarball
+package: dist ## Build a Debian package and a tarball
 	@cluster/package/build $(DIST)/flotilla $(CACHE)/package
 
 .PHONY: release
-release: build ## Build package, tarball, image and chart of this commit, with checksums and a list of dependencies (needs Helm or micromamba)
+release: dist ## Build package, tarball, image and chart of this commit, with checksums and a list of dependencies (needs Helm or micromamba)
 	@.ci/deps python3
 	@.ci/with-docker cluster/release/build $(DIST)/flotilla $(CACHE)/release
 
@@ -120,6 +127,7 @@ reference-transformations: ## Record what Kafka Connect makes of the chains in t
 .PHONY: clean
 clean: ## Delete the build of the workspace; RocksDB is kept
 	@cargo clean --workspace
+	@cargo clean --workspace --release
 	@cargo clean --workspace --profile dist
 
 ##@ Demos and examples
@@ -232,7 +240,7 @@ test-checkout: ## Test that .ci/run compiles all changed files, although it reus
 ##@ Tests
 
 .PHONY: test
-test: dev ## Run all tests
+test: dev ## Run all tests of the product (WITH_TOOLS=1 adds those of benches/ and jepsen/)
 	@.ci/deps curl libfaketime postgresql
 	@{ .ci/timed "tests" $(TEST) --no-fail-fast --tests && .ci/timed "tests in the documentation" $(TEST) --doc; } | .ci/test-summary
 
@@ -345,7 +353,7 @@ test-kubernetes: $(NODE_TARGET) ## Install the Helm chart on a real Kubernetes, 
 	@tests/kubernetes/with-cluster $(NODE_DIRECTORY)/flotilla python3 -Bu $(CURDIR)/tests/kubernetes/chart.py
 
 .PHONY: test-package
-test-package: build ## Test installation, restart, upgrade and removal of the package in Debian containers
+test-package: dist ## Test installation, restart, upgrade and removal of the package in Debian containers
 	@.ci/with-docker cluster/package/test $(DIST)/flotilla
 
 ##@ Faults
@@ -459,11 +467,11 @@ chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
 .PHONY: chaos-defects
 chaos-defects: deps ## Check that chaos detects 10 planted defects in real nodes, in 20 minutes (needs root)
 	@.ci/deps e2fsprogs xfsprogs postgresql
-	@.ci/timed "build with defects" $(BUILD_DIST) flotilla --features planted-defects
-	@mkdir -p $(CACHE)/chaos-defects && cp $(DIST)/flotilla $(CACHE)/chaos-defects/flotilla
-	@.ci/timed "build" $(BUILD_DIST) flotilla
-	@.ci/timed "build of chaos" $(BUILD_DIST) flotilla-chaos
-	@jepsen/defects $(DIST)/chaos $(CACHE)/chaos-defects/flotilla $(CACHE)/chaos-defects
+	@.ci/timed "build with defects" $(BUILD_OPTIMISED) flotilla --features planted-defects
+	@mkdir -p $(CACHE)/chaos-defects && cp $(OPTIMISED)/flotilla $(CACHE)/chaos-defects/flotilla
+	@.ci/timed "build" $(BUILD_OPTIMISED) flotilla
+	@.ci/timed "build of chaos" $(BUILD_OPTIMISED) flotilla-chaos
+	@jepsen/defects $(OPTIMISED)/chaos $(CACHE)/chaos-defects/flotilla $(CACHE)/chaos-defects
 
 .PHONY: chaos-docker
 chaos-docker: image ## Inject faults into three containers for 3 minutes, and check the results of their clients (SECONDS=, CHAOS_ARGS=)
@@ -475,8 +483,8 @@ chaos-docker: image ## Inject faults into three containers for 3 minutes, and ch
 chaos-figures: build ## Measure the figures of the guarantees under faults, in about an hour (FIGURES="power-cuts soak"; needs root)
 	@.ci/deps e2fsprogs xfsprogs
 	@.ci/servers prometheus
-	@.ci/timed "build" $(BUILD_DIST) flotilla-chaos
-	@FLOTILLA_BIN=$(DIST)/flotilla $(DIST)/chaos figure $(or $(FIGURES),all) \
+	@.ci/timed "build" $(BUILD_OPTIMISED) flotilla-chaos
+	@FLOTILLA_BIN=$(OPTIMISED)/flotilla $(OPTIMISED)/chaos figure $(or $(FIGURES),all) \
 		--out $(CHAOS_OUT)/figures $(CHAOS_ARGS)
 
 # A separate workspace, because its crates are built with support for planted defects. It is optimised, because it only computes.
@@ -516,28 +524,28 @@ fuzz: deps ## Fuzz the parsers of record batches, requests, Kafka's protocol, li
 .PHONY: bench
 bench: build ## Measure performance and resource usage (BENCH_ARGS="all --quick": a short form)
 	@.ci/deps postgresql
-	@.ci/timed "build of the benchmarks" $(BUILD_DIST) flotilla-benches
-	@$(DIST)/flotilla-benches $(or $(BENCH_ARGS),all)
+	@.ci/timed "build of the benchmarks" $(BUILD_OPTIMISED) flotilla-benches
+	@$(OPTIMISED)/flotilla-benches $(or $(BENCH_ARGS),all)
 
 .PHONY: bench-recovery
 bench-recovery: build ## Measure the way back after two of three disks with 3 GB are lost, in about 2 minutes
 	@.ci/deps curl
-	@benches/recovery $(DIST)/flotilla
+	@benches/recovery $(OPTIMISED)/flotilla
 
 .PHONY: bench-archive
 bench-archive: build ## Measure continuous backup, restore and tiered storage with 10 GB in S3 (BENCH_ARGS=--help; needs micromamba and 40 GB)
 	@.ci/deps python3 kcat iproute2
 	@.ci/seaweedfs >/dev/null
-	@python3 -B -m benches.archive $(DIST)/flotilla $(BENCH_ARGS)
+	@python3 -B -m benches.archive $(OPTIMISED)/flotilla $(BENCH_ARGS)
 
 COMPARISON := python3 -m benches.comparison
 .PHONY: compare
-compare: build ## Compare the performance with Kafka and NATS, and write the figures into the documentation (COMPARE_ARGS="--quick"; needs Go 1.26)
+compare: dist ## Compare the performance with Kafka and NATS, and write the figures into the documentation (COMPARE_ARGS="--quick"; needs Go 1.26)
 	@.ci/languages kcat libeatmydata1
 	@$(COMPARISON) measure $(DIST)/flotilla --publish $(COMPARE_ARGS)
 
 .PHONY: bench-large
-bench-large: build ## Measure a cold replay of 6 GB, a start with 20 GB, ten times the load and the busiest threads, and write the figures into the documentation (needs 30 GB)
+bench-large: dist ## Measure a cold replay of 6 GB, a start with 20 GB, ten times the load and the busiest threads, and write the figures into the documentation (needs 30 GB)
 	@.ci/deps kcat fio
 	@$(COMPARISON) measure $(DIST)/flotilla --publish --rows large --runs 3 $(COMPARE_ARGS)
 
@@ -549,18 +557,18 @@ test-compare: deps ## Run clippy and the unit tests of compare-services (.ci/run
 	@$(CARGO) test --locked --manifest-path benches/compare/Cargo.toml
 
 .PHONY: compare-services
-compare-services: build ## Compare request and reply between two services with NATS, in about 4 minutes
+compare-services: dist ## Compare request and reply between two services with NATS, in about 4 minutes
 	@.ci/servers nats-server
 	@.ci/timed "build of the comparison" $(BUILD_COMPARE)
 	@$(DIST)/flotilla-compare service-calls
 
 .PHONY: compare-topics
-compare-topics: build ## Compare the creation of 100 topics with Apache Kafka, and measure the cost of 1,000 topics, in about 2 minutes
+compare-topics: dist ## Compare the creation of 100 topics with Apache Kafka, and measure the cost of 1,000 topics, in about 2 minutes
 	@.ci/languages kcat
 	@$(COMPARISON).topics $(DIST)/flotilla
 
 .PHONY: compare-transactions
-compare-transactions: build ## Compare transactions per second and the time to commit with Kafka, and write the figures into the documentation (COMPARE_ARGS=)
+compare-transactions: dist ## Compare transactions per second and the time to commit with Kafka, and write the figures into the documentation (COMPARE_ARGS=)
 	@.ci/languages kcat
 	@$(COMPARISON) measure $(DIST)/flotilla --publish --rows transactions $(COMPARE_ARGS)
 
