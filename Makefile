@@ -240,6 +240,8 @@ test-checkout: ## Test that .ci/run compiles all changed files, although it reus
 ##@ Tests
 
 .PHONY: test
+# Most tests wait for other processes for half of their time.
+test: export RUST_TEST_THREADS ?= $(shell echo $$((2 * $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN))))
 test: dev ## Run all tests of the product (WITH_TOOLS=1 adds those of benches/ and jepsen/)
 	@.ci/deps curl libfaketime postgresql
 	@{ .ci/timed "tests" $(TEST) --no-fail-fast --tests && .ci/timed "tests in the documentation" $(TEST) --doc; } | .ci/test-summary
@@ -261,6 +263,10 @@ test-upgrade: dev ## Test rolling upgrades from the last release, under load (RE
 .PHONY: test-overload
 test-overload: dev ## Restart nodes that have 1,200 partitions and one core together, in about a minute (PARTITIONS=)
 	@FLOTILLA_OVERLOAD_PARTITIONS=$(or $(PARTITIONS),1200) $(INTEGRATION) --ignored --nocapture overloaded_nodes
+
+.PHONY: test-compaction
+test-compaction: dev $(NODE_TARGET) ## Run the tests of compaction with 1,000,000 changes instead of 100,000 (CHANGES=)
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_COMPACTION_CHANGES=$(or $(CHANGES),1000000) $(INTEGRATION) log::compaction
 
 .PHONY: test-memory
 test-memory: dev $(NODE_TARGET) ## Load a node of 512 MiB with 300 readers, 32 producers and 10 searches for 10 minutes (SECONDS=, MIB=)

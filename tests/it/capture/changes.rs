@@ -13,6 +13,7 @@ use flotilla_postgres::Session;
 use serde_json::Value;
 
 use crate::push::delivery::{read, start_cluster};
+use crate::support::environment::number_from;
 use crate::support::topics::name;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
@@ -413,16 +414,12 @@ async fn a_column_may_change_its_type_before_it_is_copied() {
     wait_until_equal(&client, &session, &["second"]).await;
 }
 
-fn number(variable: &str, default: u32) -> u32 {
-    std::env::var(variable).map_or(default, |text| text.parse().unwrap())
-}
-
 /// Goal: a long load on five tables arrives exactly once and in order, while capturing nodes, leaders and the database are killed.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs for minutes: see `make capture-kills`"]
 async fn node_kills_lose_no_change() {
-    let changes = number("FLOTILLA_CAPTURE_CHANGES", 50_000);
-    let kills = number("FLOTILLA_CAPTURE_KILLS", 4);
+    let changes = number_from("FLOTILLA_CAPTURE_CHANGES", 50_000);
+    let kills = number_from("FLOTILLA_CAPTURE_KILLS", 4);
     let (mut cluster, mut postgres) = tokio::join!(start_cluster(3), Postgres::start());
     let client = cluster.client().await;
     let mut session = postgres.session().await;

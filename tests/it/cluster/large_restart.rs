@@ -11,6 +11,7 @@ use flotilla_protocol::v1;
 use flotilla_types::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 use futures::StreamExt;
 
+use crate::support::environment::number_from;
 use crate::support::raw_api::{RawNode, batch_request};
 use crate::support::topics::{create, name};
 
@@ -19,13 +20,6 @@ const PRODUCERS_VARIABLE: &str = "FLOTILLA_RESTART_PRODUCERS";
 const GROUPS_VARIABLE: &str = "FLOTILLA_RESTART_GROUPS";
 const PARTITIONS: u32 = 12;
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
-
-fn size(variable: &str, default: u64) -> u64 {
-    let given = std::env::var(variable).ok();
-    given.map_or(default, |text| {
-        text.parse().expect("the variable is a number")
-    })
-}
 
 /// The first batch of a producer. Each call returns the same batch.
 fn first_batch(topic: &TopicName, id: u64) -> v1::ProduceRequest {
@@ -86,8 +80,8 @@ async fn commit(node: &RawNode, topic: &TopicName, groups: u64) {
 /// knows all of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_many_producers_and_groups_restarts_quickly() {
-    let producers = size(PRODUCERS_VARIABLE, 6_000);
-    let groups = size(GROUPS_VARIABLE, 200);
+    let producers = number_from(PRODUCERS_VARIABLE, 6_000);
+    let groups = number_from(GROUPS_VARIABLE, 200);
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");

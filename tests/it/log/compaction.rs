@@ -16,13 +16,18 @@ use flotilla_harness::replicas::wait_for_leader;
 use flotilla_harness::volume::Volume;
 use flotilla_types::limits::RECORD_BYTES_MAX;
 
+use crate::support::environment::number_from;
 use crate::support::topics::{FIRST, name};
 
-const CHANGES: u64 = 1_000_000;
 const KEYS: u64 = 10_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 type Values = BTreeMap<Bytes, Option<Bytes>>;
+
+/// `make test-compaction` sets a million.
+fn change_count() -> u64 {
+    number_from("FLOTILLA_COMPACTION_CHANGES", 100_000)
+}
 
 async fn start(node_count: u64) -> Cluster {
     let check = ("broker.retention_check_ms", "200".to_owned());
@@ -109,18 +114,19 @@ async fn a_new_consumer_reads_the_newest_value_of_each_key() {
     let topic = name("prices");
     create(&client, &topic, 3).await;
 
-    phase(format_args!("write {CHANGES} changes of {KEYS} keys"));
+    let changes = change_count();
+    phase(format_args!("write {changes} changes of {KEYS} keys"));
     let producer = client.producer(ProducerConfig::default()).unwrap();
     let mut newest = Values::new();
     let mut deliveries = Vec::new();
-    for change in 0..CHANGES {
+    for change in 0..changes {
         // Every key gets its turn, but not in the same order.
         let key = Bytes::from(format!("key {}", change * 7_919 % KEYS));
         let value = Bytes::from(change.to_string());
         newest.insert(key.clone(), Some(value.clone()));
         let record = ProducerRecord::new(topic.clone(), value).key(key);
         deliveries.push(producer.send(record).await.unwrap());
-        if change == CHANGES / 2 {
+        if change == changes / 2 {
             let leader = wait_for_leader(&client, &topic, FIRST).await;
             phase(format_args!(
                 "kill node {leader}, which leads a compacted partition"
@@ -224,15 +230,16 @@ async fn extreme_logs_are_compacted() {
 
     configure(&client, &large, "max_record_bytes", RECORD_BYTES_MAX).await;
 
-    phase("a million versions of one key");
+    let changes = change_count();
+    phase(format_args!("{changes} versions of one key"));
     write(
         &client,
-        (1..=CHANGES).map(|at| ProducerRecord::new(versions.clone(), at.to_string()).key("k")),
+        (1..=changes).map(|at| ProducerRecord::new(versions.clone(), at.to_string()).key("k")),
     )
     .await;
     assert_eq!(
         wait_for_count(&client, &versions, 1).await,
-        only(CHANGES.to_string().into())
+        only(changes.to_string().into())
     );
 
     phase("only deletions: they stay for their time, and the next run removes them");

@@ -8,6 +8,7 @@ use flotilla_harness::workload::{Writing, read_whole, write};
 use tokio::join;
 use tokio::sync::watch;
 
+use crate::support::environment::number_from;
 use crate::support::topics::{FIRST, create, name};
 
 /// Environment variables that `make kills` sets for a longer test.
@@ -16,19 +17,12 @@ const KILLS_VARIABLE: &str = "FLOTILLA_KILLS";
 const RECORD_COUNT: u64 = 40_000;
 const KILLS: u64 = 3;
 
-fn size(variable: &str, default: u64) -> u64 {
-    let given = std::env::var(variable).ok();
-    given.map_or(default, |text| {
-        text.parse().expect("the variable is a number")
-    })
-}
-
 /// Goal: if leaders are killed, an idempotent producer loses and duplicates no record, and keeps the order of each
 /// key.
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_kills_lose_and_duplicate_no_records() {
-    let record_count = size(RECORDS_VARIABLE, RECORD_COUNT);
-    let kills = size(KILLS_VARIABLE, KILLS);
+    let record_count = number_from(RECORDS_VARIABLE, RECORD_COUNT);
+    let kills = number_from(KILLS_VARIABLE, KILLS);
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");

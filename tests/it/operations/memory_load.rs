@@ -1,10 +1,10 @@
 //! A small node under more load than it has memory for: `make test-memory`.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use std::{env, fs};
 
 use bytes::Bytes;
 use flotilla_client::{
@@ -25,6 +25,7 @@ use super::memory::{CLOSED, RECORD_BYTES, metric, start_filled};
 use crate::kafka::protocol::{
     Connection, batch, connect_to_leader, encode, fetch, framed, produce, topic_name,
 };
+use crate::support::environment::number_from;
 use crate::support::topics::{FIRST, name};
 
 /// More than the tail cache holds.
@@ -63,10 +64,6 @@ impl Progress {
     fn offset(&self) -> u64 {
         self.count() % RECORD_COUNT
     }
-}
-
-fn variable(name: &str, default: u64) -> u64 {
-    env::var(name).map_or(default, |text| text.parse().unwrap())
 }
 
 async fn read_kafka(scene: Arc<Scene>, progress: Progress) -> Option<()> {
@@ -198,8 +195,8 @@ fn peak_mib(process: u32) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes: make test-memory"]
 async fn small_node_serves_all_clients_within_its_memory() {
-    let memory_mib = variable("FLOTILLA_TEST_MEMORY_MIB", 512);
-    let duration = Duration::from_secs(variable("FLOTILLA_TEST_MEMORY_SECONDS", 600));
+    let memory_mib = number_from("FLOTILLA_TEST_MEMORY_MIB", 512);
+    let duration = Duration::from_secs(number_from("FLOTILLA_TEST_MEMORY_SECONDS", 600));
     let cluster = start_filled(memory_mib, RECORD_COUNT).await;
     let flood = NewTopic::new(name("flood")).partitions(FLOOD_PARTITIONS);
     let flood = flood.config("retention_bytes", (32 << 20).to_string());

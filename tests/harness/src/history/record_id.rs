@@ -4,6 +4,8 @@ use std::fmt;
 
 use bytes::Bytes;
 
+const LETTERS: usize = 26;
+
 /// Identifies a record by its producer and its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecordId {
@@ -21,7 +23,12 @@ impl RecordId {
     pub fn value(self, value_bytes: usize) -> Bytes {
         let mut value = format!("{self}:{value_bytes}:").into_bytes();
         let name_bytes = value.len();
-        value.extend((name_bytes..value_bytes).map(|at| self.filler(at)));
+        // The filler repeats, and copying it is much faster than computing each byte.
+        let period: Vec<_> = (name_bytes..name_bytes + LETTERS)
+            .map(|at| self.filler(at))
+            .collect();
+        value.extend_from_slice(&period.repeat(value_bytes.div_ceil(LETTERS)));
+        value.truncate(value_bytes.max(name_bytes));
         value.into()
     }
 
@@ -42,7 +49,7 @@ impl RecordId {
             .wrapping_add(self.number)
             .wrapping_mul(31)
             .wrapping_add(at as u64);
-        b'a' + (mixed % 26) as u8
+        b'a' + (mixed % LETTERS as u64) as u8
     }
 }
 

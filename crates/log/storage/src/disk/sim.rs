@@ -319,9 +319,15 @@ impl Contents {
 fn overwrite(image: &mut Vec<u8>, position: usize, bytes: &[u8]) {
     let end = position + bytes.len();
     if image.len() < end {
-        image.resize(end, 0);
+        resize(image, end);
     }
     image[position..end].copy_from_slice(bytes);
+}
+
+/// Without optimisation, `Vec::resize` writes one byte at a time, which took half of the time of the crash tests.
+fn resize(image: &mut Vec<u8>, length: usize) {
+    image.truncate(length);
+    image.append(&mut vec![0; length - image.len()]);
 }
 
 fn stopped() -> io::Error {
@@ -450,7 +456,10 @@ impl SimFile {
 
 impl DiskFile for SimFile {
     fn write_all_at(&self, position: u64, parts: &mut [IoSlice<'_>]) -> io::Result<()> {
-        let bytes: Vec<u8> = parts.iter().flat_map(|part| part.iter().copied()).collect();
+        let mut bytes = Vec::new();
+        for part in parts {
+            bytes.extend_from_slice(part);
+        }
         let position = position as usize;
         let write = |_: &mut State, contents: &mut Contents| {
             overwrite(&mut contents.visible, position, &bytes);
@@ -485,8 +494,8 @@ impl DiskFile for SimFile {
             if bytes.saturating_sub(contents.visible.len() as u64) > free {
                 return Err(io::ErrorKind::StorageFull.into());
             }
-            contents.visible.resize(bytes as usize, 0);
-            contents.durable.resize(bytes as usize, 0);
+            resize(&mut contents.visible, bytes as usize);
+            resize(&mut contents.durable, bytes as usize);
             Ok(())
         };
         self.operate(allocate, |_| {})

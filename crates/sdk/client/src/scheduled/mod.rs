@@ -114,6 +114,8 @@ pub(crate) fn schedule(
         };
         let indefinite = IndefiniteAttempts::default();
         let call = Call::new(&request).tracked_by(&indefinite);
+        // The call has its own copy of the payloads.
+        drop(request);
         let scheduled = core.call(repeat, call).await;
         let scheduled = scheduled.map_err(|error| indefinite.resolve(error))?;
         let message = ScheduledMessage {

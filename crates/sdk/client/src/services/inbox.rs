@@ -132,6 +132,8 @@ impl Inbox {
                 reply: Some(reply.into_wire()),
             };
             let call = Call::new(&request);
+            // The call has its own copy of the payload.
+            drop(request);
             let core = &self.messages.core;
             let destination = Destination::Replies(self.service.clone(), partition);
             let timeout = crate::deadline::share_of(deadline, 2, core.config.attempt_timeout);

@@ -77,6 +77,8 @@ impl ServiceMessages {
             let indefinite = IndefiniteAttempts::default();
             let request = v1::SendServiceMessagesRequest { messages };
             let call = Call::new(&request).tracked_by(&indefinite);
+            // The call has its own copy of the payloads.
+            drop(request);
             let response = self
                 .core
                 .call(Repeat::Always, call)

@@ -72,6 +72,8 @@ pub(crate) fn commit(
         };
         let indefinite = IndefiniteAttempts::default();
         let call = Call::new(&request).tracked_by(&indefinite);
+        // The call has its own copy of the payloads.
+        drop(request);
         let response = core.call_slow(RESPONSE_TIMEOUT, call).await;
         let response = response.map_err(|error| indefinite.resolve(error))?;
         let records = response.records.iter().map(|record| Published {
