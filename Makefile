@@ -240,8 +240,6 @@ test-checkout: ## Test that .ci/run compiles all changed files, although it reus
 ##@ Tests
 
 .PHONY: test
-# Most tests wait for other processes for half of their time.
-test: export RUST_TEST_THREADS ?= $(shell echo $$((2 * $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN))))
 test: dev ## Run all tests of the product (WITH_TOOLS=1 adds those of benches/ and jepsen/)
 	@.ci/deps curl libfaketime postgresql
 	@{ .ci/timed "tests" $(TEST) --no-fail-fast --tests && .ci/timed "tests in the documentation" $(TEST) --doc; } | .ci/test-summary
