@@ -9,7 +9,7 @@ image:
 
 # Number of nodes, at least 3. Further nodes get their share of the replicas automatically.
 replicas: 3
-# Confirms that the nodes which a lower number removes have been drained.
+# Confirms that the nodes which a lower number removes have been drained, and turns off the hook that checks this.
 allowScaleDown: false
 
 # The limit and the request of each pod. A node sizes its caches and buffers from it.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The steps in the life of a pod: node.sh start FLAG... | caught-up | before-stop SECONDS | add-nodes COUNT
+# The steps in the life of a pod: node.sh start FLAG... | caught-up | before-stop SECONDS | add-nodes COUNT | check-removals COUNT
 set -eu
 
 address() { echo "$CLUSTER-$1.$NODES_DOMAIN"; }
@@ -22,10 +22,12 @@ start() {
         --advertise-client "$(address "$NODE_ID")" --advertise-peer "$(address "$NODE_ID")" "$@"
 }
 
-# A rolling update goes from the highest id to the lowest. A topic with one replica must not block it forever.
+# A rolling update goes from the highest id to the lowest, and can continue when the next node can be stopped. While another node is
+# away, that never happens. The pod must still serve, so it is enough that its own replicas are current.
 caught_up() {
     next=$((NODE_ID > 1 ? NODE_ID - 1 : 2))
-    exec flotilla cluster can-stop "$next" --allow-unreplicated --bootstrap "$(address "$NODE_ID")" --timeout 2s
+    set -- --bootstrap "$(address "$NODE_ID")" --timeout 2s
+    flotilla cluster can-stop "$next" --allow-unreplicated "$@" || flotilla cluster status --check --node "$NODE_ID" "$@" >/dev/null
 }
 
 before_stop() {
@@ -43,6 +45,22 @@ add_nodes() {
     done
 }
 
+# Fails if a node with an id above COUNT has replicas. Argo CD also runs this before the first installation.
+check_removals() {
+    if ! status=$(flotilla cluster status --timeout 10s); then
+        getent hosts "$(address $(($1 + 1)))" >/dev/null || return 0
+        echo "replicas is $1, but more pods run, and the cluster does not say whether they are drained: set allowScaleDown=true if they are" >&2
+        return 1
+    fi
+    in_use=$(echo "$status" | grep -E '^ *[0-9]+ +(yes|no) +(active|draining) ' | while read -r id _; do
+        [ "$id" -le "$1" ] || printf ' %s' "$id"
+    done)
+    if [ -n "$in_use" ]; then
+        echo "replicas is $1, but these nodes still hold replicas:$in_use. Run 'flotilla cluster drain ID --wait' for each first" >&2
+        return 1
+    fi
+}
+
 step=$1
 shift
 case $step in
@@ -50,5 +68,6 @@ start) start "$@" ;;
 caught-up) caught_up ;;
 before-stop) before_stop "$1" ;;
 add-nodes) add_nodes "$1" ;;
+check-removals) check_removals "$1" ;;
 *) echo "unknown step: $step" >&2 && exit 2 ;;
 esac

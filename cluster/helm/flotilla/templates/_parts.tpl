@@ -61,7 +61,7 @@ priorityClassName: {{ . | quote }}
 {{- end }}
 volumes:
   - name: scripts
-    configMap: {name: {{ include "flotilla.name" . }}-scripts}
+    configMap: {name: {{ include "flotilla.name" . }}-scripts, optional: true}
   {{- range $directory, $secret := include "flotilla.secrets" . | fromYaml }}
   - name: {{ $directory }}
     secret: {secretName: {{ $secret | quote }}, defaultMode: 288}

@@ -84,8 +84,8 @@ spec:
           resources:
             requests: {cpu: {{ .Values.cpu | quote }}, memory: {{ .Values.memory }}}
             limits: {memory: {{ .Values.memory }}}
-          # A rolling update waits for this probe. It is no readiness probe, because the loss of one node would then take the
-          # others out of the Service. A restart does not help a node that is catching up, so the probe never gives up.
+          # A rolling update waits for this probe. It is no readiness probe, because a node that falls behind under load
+          # still serves. A restart does not help a node that is catching up, so the probe never gives up.
           startupProbe:
             exec: {command: [sh, /etc/flotilla/scripts/node.sh, caught-up]}
             periodSeconds: 2
