@@ -144,6 +144,26 @@ async fn transactions_commit_abort_and_fence_in_every_version() {
     }
 }
 
+/// Goal: if the marker of a successor overtakes the offsets of a producer, that producer is told that it is fenced. Kafka Streams
+/// recovers from no other error.
+#[tokio::test(flavor = "multi_thread")]
+async fn producer_that_is_fenced_during_its_offsets_is_told_so() {
+    const RACES: usize = 40;
+    let node = Node::start().await;
+    let mut old = node.producer("race", NEWEST).await;
+    let mut successor = node.producer("race-successor", NEWEST).await;
+    successor.name.clone_from(&old.name);
+    for _ in 0..RACES {
+        for producer in [&mut old, &mut successor] {
+            producer.id = wire::ProducerId(-1);
+            producer.epoch = -1;
+        }
+        assert_eq!(old.init(60_000).await, 0);
+        let (error, _) = tokio::join!(old.send_offset(1), successor.init(60_000));
+        assert!([0, INVALID_PRODUCER_EPOCH].contains(&error), "{error}");
+    }
+}
+
 async fn commit_and_abort(producer: &mut Producer) {
     assert_eq!(producer.epoch, 0, "Flink recognises an unused id by it");
     assert_eq!(producer.send(0, "first").await, 0);

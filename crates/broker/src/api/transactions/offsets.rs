@@ -78,7 +78,7 @@ impl LocalCall for internal::AddOffsetsRequest {
             group_ids: vec![commit.group_id.clone()],
             only_verifies: !self.enlists,
         };
-        let enlisted = route(service, enlist, Origin::default()).await?;
+        let enlisted = route(service, enlist.clone(), Origin::default()).await?;
         if enlisted.refusal() != TransactionRefusal::None {
             return Ok(refused(enlisted.refusal()));
         }
@@ -87,7 +87,19 @@ impl LocalCall for internal::AddOffsetsRequest {
             producer_id: self.producer.unwrap_or_default().id,
             commit: Some(commit),
         };
-        route(service, stage, Origin::default()).await
+        let staged = route(service, stage, Origin::default()).await?;
+        if staged.refusal() != TransactionRefusal::NotEnlisted {
+            return Ok(staged);
+        }
+        // The marker has overtaken the offsets. Only the coordinator knows whether it has fenced the producer.
+        let verify = internal::EnlistRequest {
+            only_verifies: true,
+            ..enlist
+        };
+        match route(service, verify, Origin::default()).await?.refusal() {
+            TransactionRefusal::None => Ok(staged),
+            refusal => Ok(refused(refusal)),
+        }
     }
 }
 

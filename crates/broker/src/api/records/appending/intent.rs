@@ -181,6 +181,18 @@ impl Terms {
         let number = number.map_err(|_| SubmitError::Refused(timed_out()))?;
         terms.transaction = Some(number.map_err(SubmitError::Refused)?);
         let submitted = partition.submit_with(batch, terms, now).await;
+        if let Err(AppendError::Rejected(Rejection::TransactionEnded { .. })) = submitted {
+            // The marker has overtaken the batch. Only the coordinator knows whether it has fenced the producer.
+            let verifying = service.number_for(FirstBatch {
+                enlists: false,
+                ..first
+            });
+            if let Ok(Err(error)) = timeout_at(self.deadline, Box::pin(verifying)).await
+                && error.code == ErrorCode::ProducerFenced
+            {
+                return Err(SubmitError::Refused(error));
+            }
+        }
         submitted.map_err(SubmitError::Append)
     }
 }
