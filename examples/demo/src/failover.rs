@@ -7,57 +7,19 @@ use tokio::time::Instant;
 
 use crate::feeding::Feeding;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Failover {
-    /// Time from the kill to the first acknowledgement of a record that was sent after the kill to a partition of the
-    /// killed node. Earlier records do not count, because responses of the killed node may still arrive.
-    pub(crate) first: Duration,
-    /// Time from the kill until every such partition had such an acknowledgement.
-    pub(crate) last: Duration,
-    /// Number of partitions that the killed node led and that were written after the kill.
-    pub(crate) partition_count: usize,
-    /// The longest time without an acknowledgement from any partition, measured from the kill.
-    pub(crate) silence: Duration,
-    record_count: usize,
-}
-
-impl Failover {
-    /// `None` if no partition in `led` was written after the kill.
-    pub(crate) fn measure(
-        feeding: &Feeding,
-        led: &[PartitionIndex],
-        killed_at: Instant,
-    ) -> Option<Self> {
-        let gap = |partition: &PartitionIndex| {
-            let mut stored = feeding.partitions[partition.get() as usize].iter();
-            let next = stored.find(|stored| stored.sent_at > killed_at)?;
-            Some(next.at - killed_at)
-        };
-        let gaps: Vec<_> = led.iter().filter_map(gap).collect();
-        Some(Self {
-            first: *gaps.iter().min()?,
-            last: *gaps.iter().max()?,
-            partition_count: gaps.len(),
-            silence: silence(feeding, killed_at),
-            record_count: feeding.partitions.iter().map(Vec::len).sum(),
-        })
-    }
-
-    pub(crate) fn records_after(&self, acknowledged: usize) -> usize {
-        self.record_count - acknowledged
-    }
-}
-
-fn silence(feeding: &Feeding, killed_at: Instant) -> Duration {
-    let all = feeding.partitions.iter().flatten();
-    let mut times: Vec<_> = all
-        .map(|stored| stored.at)
-        .filter(|at| *at > killed_at)
-        .collect();
-    times.push(killed_at);
-    times.sort_unstable();
-    let pauses = times.windows(2).map(|pair| pair[1] - pair[0]);
-    pauses.max().unwrap_or_default()
+/// The time from the kill until every partition in `led` has acknowledged a record that was sent after the kill. Earlier records
+/// do not count, because responses of the killed node may still arrive. `None` if none of them was written after the kill.
+pub(crate) fn longest_pause(
+    feeding: &Feeding,
+    led: &[PartitionIndex],
+    killed_at: Instant,
+) -> Option<Duration> {
+    let pause = |partition: &PartitionIndex| {
+        let mut stored = feeding.partitions[partition.get() as usize].iter();
+        let next = stored.find(|stored| stored.sent_at > killed_at)?;
+        Some(next.at - killed_at)
+    };
+    led.iter().filter_map(pause).max()
 }
 
 #[cfg(test)]
@@ -97,12 +59,10 @@ mod tests {
             ],
         );
         let led = [0, 1].map(PartitionIndex::new);
-        let failover = Failover::measure(&feeding, &led, killed_at).unwrap();
-        assert_eq!(failover.first, Duration::from_millis(350));
-        assert_eq!(failover.last, Duration::from_millis(400));
-        assert_eq!(failover.partition_count, 2);
-        assert_eq!(failover.silence, Duration::from_millis(100));
-        assert_eq!(failover.records_after(4), 8);
+        assert_eq!(
+            longest_pause(&feeding, &led, killed_at),
+            Some(Duration::from_millis(400))
+        );
     }
 
     #[test]
@@ -111,6 +71,6 @@ mod tests {
         let feeding = feeding(begun, &[&[(80, 120)], &[(200, 500)]]);
         let killed_at = begun + Duration::from_millis(100);
         let led = [PartitionIndex::new(0)];
-        assert_eq!(Failover::measure(&feeding, &led, killed_at), None);
+        assert_eq!(longest_pause(&feeding, &led, killed_at), None);
     }
 }

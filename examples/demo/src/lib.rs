@@ -31,7 +31,7 @@ use tokio::time::{Instant, sleep};
 
 use self::account::{Account, grouped, megabytes, rate};
 use self::cluster::DemoCluster;
-use self::failover::Failover;
+use self::failover::longest_pause;
 use self::feeding::{Feeding, feed};
 use self::input::Input;
 use self::replay::replay;
@@ -91,9 +91,13 @@ async fn run_phases(
     let disturbing = disturb(cluster, &client, progress, input, account);
     let (feeding, loss) = tokio::try_join!(feeding, disturbing)?;
     report_feeding(input, &feeding, account);
-    let failover = Failover::measure(&feeding, &loss.led, loss.killed_at)
+    let pause = longest_pause(&feeding, &loss.led, loss.killed_at)
         .context("no partition of the dead node was written after its death")?;
-    report_failover(&loss, &failover, account);
+    let gap = pause.as_millis();
+    account.line(format_args!(
+        "failover gap: {gap} ms from the kill until the last partition of node {} acknowledged new records",
+        loss.node,
+    ));
 
     catch_up(&client, &options.topic, &loss, account).await?;
     let comparison = replay(&client, &options.topic, input, &feeding).await?;
@@ -110,7 +114,6 @@ async fn run_phases(
     ));
     account.line(format_args!("compared with the input: {comparison}"));
     let took = account.elapsed().as_secs_f64();
-    let gap = failover.first.as_millis();
     let summary = format!("{comparison}; failover gap {gap} ms; took {took:.1} s");
     Ok(if comparison.is_exact() {
         Verdict::Pass(summary)
@@ -173,7 +176,6 @@ struct Loss {
     /// The partitions that the node led when it was killed.
     led: Vec<PartitionIndex>,
     killed_at: Instant,
-    acknowledged: usize,
 }
 
 /// Kills the node that leads the most partitions when half of the records are acknowledged. Restarts it when seven
@@ -219,7 +221,6 @@ async fn disturb(
         node,
         led,
         killed_at,
-        acknowledged,
     })
 }
 
@@ -242,22 +243,6 @@ fn report_feeding(input: &Input, feeding: &Feeding, account: &Account) {
         grouped(input.len()),
         feeding.elapsed.as_secs_f64(),
         rate(input.len(), input.byte_count(), feeding.elapsed),
-    ));
-}
-
-fn report_failover(loss: &Loss, failover: &Failover, account: &Account) {
-    account.line(format_args!(
-        "failover gap: {} ms from the kill to the first acknowledgement of a partition of node {}, \
-         {} ms until all its {} partitions went on",
-        failover.first.as_millis(),
-        loss.node,
-        failover.last.as_millis(),
-        failover.partition_count,
-    ));
-    account.line(format_args!(
-        "the longest silence after the kill, over all partitions, was {} ms; {} records came after it",
-        failover.silence.as_millis(),
-        grouped(failover.records_after(loss.acknowledged)),
     ));
 }
 
