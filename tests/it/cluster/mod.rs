@@ -1,6 +1,7 @@
 //! The life of a cluster: nodes join, stop, restart and lose their disks.
 
 mod graceful_stop;
+mod host_resources;
 mod large_restart;
 mod majority_lost;
 mod membership;

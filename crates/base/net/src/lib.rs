@@ -23,6 +23,7 @@ mod keyring;
 pub mod limits;
 mod listener;
 pub mod memory;
+mod open_files;
 mod outbound;
 mod port;
 mod stream;
@@ -38,6 +39,7 @@ pub use database::{ClientIdentity, DatabaseTls, ServerCheck};
 pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, Source, TlsError, connect_tcp};
 pub use keyring::{ClientCertificates, Keyring, KeyringFiles, PortKind, Security};
 pub use listener::{Connection, Listener, PortLimits, RefusalMessages};
+pub use open_files::set_open_files_max;
 pub use outbound::{
     AllowedNetworks, FoundAddresses, HostLookup, NamedPem, NetworkError, OutboundCertificates,
     OutboundClient, OutboundError, OutboundProxy, OutboundRequest, OutboundResponse, ProxyAddress,

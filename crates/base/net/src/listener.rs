@@ -20,6 +20,7 @@ use crate::admission::Gate;
 use crate::certificate::RemoteCertificate;
 use crate::connection::{Allotment, ConnectionHandle, Slots};
 use crate::keyring::{HTTP_2, Security};
+use crate::open_files::FileSupply;
 use crate::port::Port;
 use crate::stream::{HandshakeSettings, ServerStream};
 
@@ -110,7 +111,7 @@ impl Listener {
         loop {
             while self.refusing.try_join_next().is_some() {}
             match self.port.tcp.accept().await {
-                Ok((tcp, address)) => match self.slots.allot(address) {
+                Ok((tcp, address)) => match self.allot(&tcp, address) {
                     Allotment::Regular(handle) => return self.connection(tcp, handle),
                     Allotment::Reserved(handle) => {
                         self.report_exhaustion();
@@ -128,6 +129,21 @@ impl Listener {
                     tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
             }
+        }
+    }
+
+    fn allot(&self, tcp: &TcpStream, address: SocketAddr) -> Allotment {
+        let supply = FileSupply::after_accepting(tcp);
+        let is_for_clients = self.port.reserved_max() > 0;
+        self.slots.set_lacks_files(match supply {
+            FileSupply::Ample => false,
+            FileSupply::ForAdministrators | FileSupply::ForPeers => is_for_clients,
+            FileSupply::Exhausted => true,
+        });
+        match supply {
+            FileSupply::Exhausted => Allotment::Refused,
+            FileSupply::ForPeers if is_for_clients => Allotment::Refused,
+            _ => self.slots.allot(address),
         }
     }
 
@@ -168,6 +184,9 @@ impl Listener {
     fn refuse(&mut self, tcp: TcpStream) {
         self.limits.refused.increment(1);
         self.report_exhaustion();
+        if FileSupply::after_accepting(&tcp) == FileSupply::Exhausted {
+            return;
+        }
         let Ok(turn) = Arc::clone(&self.refusal_slots).try_acquire_owned() else {
             return;
         };

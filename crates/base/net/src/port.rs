@@ -9,6 +9,7 @@ use crate::conditions::Conditions;
 use crate::connection::Slots;
 use crate::limits::RESERVED_CONNECTIONS_MAX;
 use crate::memory::budget;
+use crate::open_files::open_files_max;
 
 /// An operator may be able to connect only when the problem is over, so it is shown for this long after the last refusal.
 const EXHAUSTION_MEMORY: Duration = Duration::from_secs(300);
@@ -64,9 +65,15 @@ impl Port {
 
     pub(crate) fn report_exhaustion(&self, slots: &Slots) {
         let (setting, connections_max) = (self.setting, slots.connections_max());
-        let mut message = format!(
-            "the port {setting} has refused clients, because all {connections_max} connections were in use"
-        );
+        let cause = if slots.lacks_files() {
+            let files_max = open_files_max();
+            format!(
+                "three quarters of the {files_max} open files of the node (ulimit -n) were in use"
+            )
+        } else {
+            format!("all {connections_max} connections were in use")
+        };
+        let mut message = format!("the port {setting} has refused clients, because {cause}");
         if let Some((address, count)) = slots.largest_holder() {
             message += &format!("; {address} held {count} of them");
         }

@@ -49,7 +49,7 @@ pub enum OpenError {
     OlderVersion { directory: PathBuf, found: u32 },
     #[error(
         "cannot open the tables in {}. No data was changed. If the error remains, move the directory \
-         away and start this node again with a new node ID",
+         away and start this node again: it keeps its ID, and the other nodes rebuild its replicas",
         directory.display()
     )]
     Tables {
@@ -57,10 +57,16 @@ pub enum OpenError {
         #[source]
         source: BackendError,
     },
+    #[error(
+        "the disk of {} is full, and the reserved space is used up. No data was changed. Free 100 MiB on the volume, or \
+         enlarge it, and start the node again; then delete topics or records",
+        directory.display()
+    )]
+    DiskFull { directory: PathBuf },
     /// A part of the data directory is missing. The store does not try to reconstruct it.
     #[error(
         "{} is missing, but the rest of the data directory exists. Restore it, or move the data \
-         directory away and start this node again with a new node ID",
+         directory away and start this node again: it keeps its ID, and the other nodes rebuild its replicas",
         missing.display()
     )]
     Incomplete { missing: PathBuf },

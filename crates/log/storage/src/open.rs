@@ -58,8 +58,9 @@ fn open_directory(
         .create_dir_all(&dir)
         .map_err(|e| FileError::new("create", &dir, e))?;
     let ballast = Ballast::open(&config, Arc::clone(&seams.disk));
+    let start_ballast = Ballast::open_for_start(&config, Arc::clone(&seams.disk));
     let free = free_bytes(&dir, seams)?;
-    if free < ballast.bytes() && ballast.release() {
+    if free < ballast.bytes() && (ballast.release() || start_ballast.release()) {
         tracing::warn!(
             free_bytes = free,
             "the disk is full; starting the node with the reserved space"
@@ -105,7 +106,13 @@ fn open_directory(
     }
     let free = free_bytes(&dir, seams)?;
     let pressure = Arc::new(PressureGauge::new(&config, Arc::clone(&seams.clock)));
-    let space = Space::new(&config, Arc::clone(&seams.disk), pressure, ballast, free);
+    let space = Space::new(
+        &config,
+        Arc::clone(&seams.disk),
+        pressure,
+        [ballast, start_ballast],
+        free,
+    );
     let engine = assemble(config, space, seams, journal, tables);
     engine.identity.lock().clone_from(&stored.identity);
     reconcile(&engine, stored, &recovered).map_err(|error| failed(&dir, error))?;
@@ -333,6 +340,9 @@ fn first_missing(known: &RecoveredGroup, pieces: &[Piece]) -> Option<LogIndex> {
 fn tables_error(dir: &Path, error: OpenTablesError) -> OpenError {
     let directory = dir.to_path_buf();
     match error {
+        OpenTablesError::Tables(TablesError::NoSpace(_)) => OpenError::DiskFull {
+            directory: dir.to_owned(),
+        },
         OpenTablesError::InUse => OpenError::InUse { directory },
         OpenTablesError::NewerFormat(detail) => OpenError::NewerVersion { directory, detail },
         OpenTablesError::Tables(error) => failed(dir, error),

@@ -185,6 +185,12 @@ impl Storage {
         self.write_pressure() == WritePressure::None
     }
 
+    /// The free space beyond twice the reserve, as of the last measurement.
+    pub fn spare_bytes(&self) -> u64 {
+        let kept_bytes = self.engine.config.disk_reserve_bytes.saturating_mul(2);
+        self.engine.space.free_bytes().saturating_sub(kept_bytes)
+    }
+
     /// Whether the disk has space for this many bytes, beside what is reserved.
     pub fn has_room_for(&self, bytes: u64) -> bool {
         let reserve_bytes = self.engine.config.disk_reserve_bytes;

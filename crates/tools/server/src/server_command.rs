@@ -36,11 +36,14 @@ pub(crate) fn run(args: &ServerArgs, format: OutputFormat) -> ServerExit {
         }
         return print(&checked(&loaded.warnings, format));
     }
-    start_logs(&loaded.config.log);
+    let log = match start_logs(&loaded.config.log) {
+        Ok(log) => log,
+        Err(error) => return complain(error, format),
+    };
     allocator::limit_arenas(&loaded);
     introduce(&loaded);
     let ended = start(&loaded.config, args.supervised);
-    match ended {
+    let exit = match ended {
         Ok(()) => ServerExit::Stopped,
         Err(error) => {
             tracing::error!(
@@ -52,7 +55,9 @@ pub(crate) fn run(args: &ServerArgs, format: OutputFormat) -> ServerExit {
                 _ => ServerExit::CannotStart,
             }
         }
-    }
+    };
+    log.finish();
+    exit
 }
 
 fn start(config: &ServerConfig, supervised: bool) -> anyhow::Result<()> {

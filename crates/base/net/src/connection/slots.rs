@@ -36,6 +36,8 @@ pub(crate) enum Allotment {
 #[derive(Default)]
 struct State {
     regular_count: usize,
+    /// The process has too few open files left, so the port counts as full.
+    lacks_files: bool,
     /// The number of connections within the limit from each address.
     regular: HashMap<IpAddr, usize>,
     /// The oldest first.
@@ -54,7 +56,7 @@ impl Slots {
     pub(crate) fn allot(self: &Arc<Self>, address: SocketAddr) -> Allotment {
         let handle = ConnectionHandle::new(address, Arc::clone(self));
         let (mut state, ip) = (self.state.lock(), address.ip());
-        if state.regular_count < self.connections_max {
+        if self.has_room(&state) {
             state.add_regular(ip);
             return Allotment::Regular(handle);
         }
@@ -78,6 +80,14 @@ impl Slots {
         Allotment::Replacing(handle)
     }
 
+    pub(crate) fn set_lacks_files(&self, lacks_files: bool) {
+        self.state.lock().lacks_files = lacks_files;
+    }
+
+    pub(crate) fn lacks_files(&self) -> bool {
+        self.state.lock().lacks_files
+    }
+
     pub(crate) const fn connections_max(&self) -> usize {
         self.connections_max
     }
@@ -92,7 +102,7 @@ impl Slots {
     /// Moves a connection out of the reserve if the port has room for it now. Returns whether it is within the limit.
     pub(super) fn promote(&self, handle: &ConnectionHandle) -> bool {
         let mut state = self.state.lock();
-        if state.regular_count < self.connections_max
+        if self.has_room(&state)
             && let Some(position) = state.reserved.iter().position(|other| other == handle)
         {
             state.reserved.remove(position).set_reserved(false);
@@ -111,6 +121,10 @@ impl Slots {
         if let Some(count @ 2..) = state.regular.remove(&ip) {
             state.regular.insert(ip, count - 1);
         }
+    }
+
+    const fn has_room(&self, state: &State) -> bool {
+        state.regular_count < self.connections_max && !state.lacks_files
     }
 
     /// The number of reserved connections for an address that has `regular` others.

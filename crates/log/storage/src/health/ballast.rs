@@ -14,6 +14,7 @@ use crate::config::StorageConfig;
 use crate::disk::Disk;
 
 const FILE_NAME: &str = "ballast";
+const START_FILE_NAME: &str = "ballast-for-start";
 /// This must be larger than the largest memtable: after a write has failed because of a full disk, RocksDB refuses
 /// all writes until this much space is free.
 const BYTES_MAX: u64 = 40 << 20;
@@ -26,11 +27,21 @@ pub(crate) struct Ballast {
 }
 
 impl Ballast {
-    /// Uses the existing file in the directory, unless it has a different size.
+    /// The space for a running node.
     pub(crate) fn open(config: &StorageConfig, disk: Arc<dyn Disk>) -> Self {
+        Self::at(config.data_dir.join(FILE_NAME), config, disk)
+    }
+
+    /// The space for a start. A running node never uses it, because opening the tables writes files.
+    pub(crate) fn open_for_start(config: &StorageConfig, disk: Arc<dyn Disk>) -> Self {
+        Self::at(config.data_dir.join(START_FILE_NAME), config, disk)
+    }
+
+    /// Uses the existing file, unless it has a different size.
+    fn at(path: PathBuf, config: &StorageConfig, disk: Arc<dyn Disk>) -> Self {
         let ballast = Self {
             disk,
-            path: config.data_dir.join(FILE_NAME),
+            path,
             bytes: (config.disk_reserve_bytes / 3).min(BYTES_MAX),
             is_there: Mutex::new(true),
         };

@@ -16,6 +16,7 @@ pub(crate) struct Space {
     directory: PathBuf,
     pressure: Arc<PressureGauge>,
     ballast: Ballast,
+    start_ballast: Ballast,
     meter: Meter,
 }
 
@@ -32,7 +33,7 @@ impl Space {
         config: &StorageConfig,
         disk: Arc<dyn Disk>,
         pressure: Arc<PressureGauge>,
-        ballast: Ballast,
+        [ballast, start_ballast]: [Ballast; 2],
         free_bytes: u64,
     ) -> Self {
         let space = Self {
@@ -40,6 +41,7 @@ impl Space {
             directory: config.data_dir.clone(),
             pressure,
             ballast,
+            start_ballast,
             meter: Meter::new(config.disk_reserve_bytes, free_bytes),
         };
         space.pressure.observe_disk(!space.accepts_writes());
@@ -107,9 +109,12 @@ impl Space {
 
     /// Reserves space for a full disk again, if there is enough.
     pub(crate) fn restore_ballast(&self) {
-        let needed = self.meter.comfortable_bytes();
-        if self.free_bytes() >= needed.saturating_add(self.ballast.bytes()) {
-            self.ballast.restore();
+        let mut needed = self.meter.comfortable_bytes();
+        for ballast in [&self.ballast, &self.start_ballast] {
+            needed = needed.saturating_add(ballast.bytes());
+            if self.free_bytes() >= needed {
+                ballast.restore();
+            }
         }
     }
 }

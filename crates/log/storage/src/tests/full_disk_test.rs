@@ -112,3 +112,15 @@ fn journal_files_are_released_even_if_nothing_can_be_sealed() {
     assert!(journal_bytes < 300_000, "{journal_bytes}");
     rig.assert_holds(8, &entries(8, 1..101, 1_000));
 }
+
+#[test]
+fn space_for_a_start_outlasts_that_of_the_running_store() {
+    let rig = Rig::simulated();
+    pass(&rig, 2);
+    let exists = |name| rig.disk().open(&rig.config.data_dir.join(name)).is_ok();
+    assert!(exists("ballast"));
+    leave(&rig, 0);
+    assert!(!rig.storage().engine.space.finds_room_for(1 << 30));
+    assert!(!exists("ballast"));
+    assert!(exists("ballast-for-start"));
+}

@@ -4,12 +4,14 @@ use flotilla_storage::{Identity, Seams, Storage, StorageError};
 use tokio::task::spawn_blocking;
 
 use super::error::NodeError;
+use super::open_files::share_of_tables;
 use crate::config::ServerConfig;
 
 /// Recovers the data in the directory and records this start of the node. A directory of another node is refused and
 /// not changed.
 pub(super) async fn open(config: &ServerConfig) -> Result<(Storage, Identity), NodeError> {
-    let config = config.clone();
+    let mut config = config.clone();
+    config.storage.open_files_max = config.storage.open_files_max.min(share_of_tables());
     let opening = spawn_blocking(move || open_blocking(&config));
     opening
         .await

@@ -2,11 +2,13 @@
 
 use std::io;
 use std::panic;
+use std::sync::Arc;
 
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 
+use super::log_queue::LogQueue;
 use super::renamed_targets::current_targets;
 
 /// The default filter for libraries. openraft logs a warning for each failed heartbeat in each group, and an error
@@ -26,12 +28,12 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-/// Starts logging to stderr. Only the first call in a process has an effect.
-pub(crate) fn start_logs(config: &LogConfig) {
+/// Starts logging to stderr. Only the first call in a process has an effect. Call [`LogQueue::finish`] before the process ends.
+pub(crate) fn start_logs(config: &LogConfig) -> io::Result<Arc<LogQueue>> {
+    let queue = LogQueue::start(io::stderr())?;
     let filter = filter(&config.level);
     let lines = tracing_subscriber::fmt::layer()
-        .with_writer(io::stderr)
-        // The reader of stderr may end. This must not stop the node.
+        .with_writer(Arc::clone(&queue))
         .log_internal_errors(false);
     let lines = match config.format {
         LogFormat::Text => lines.with_ansi(false).boxed(),
@@ -43,8 +45,14 @@ pub(crate) fn start_logs(config: &LogConfig) {
     };
     let subscriber = tracing_subscriber::registry().with(lines.with_filter(filter));
     if tracing::subscriber::set_global_default(subscriber).is_ok() {
-        panic::set_hook(Box::new(log_panic));
+        let queue = Arc::clone(&queue);
+        panic::set_hook(Box::new(move |panic| {
+            log_panic(panic);
+            // The panic may end the process.
+            queue.finish();
+        }));
     }
+    Ok(queue)
 }
 
 /// Whether a string is a valid filter: a level, or directives like `info,flotilla_raft=debug`.

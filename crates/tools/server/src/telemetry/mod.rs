@@ -1,5 +1,6 @@
 //! Logs and metrics of the process.
 
+mod log_queue;
 mod logs;
 mod metrics_recorder;
 mod process_metrics;

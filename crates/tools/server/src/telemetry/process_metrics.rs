@@ -4,6 +4,9 @@ use std::fs;
 
 use flotilla_broker::{Clock, SystemClock};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
+use rustix::process::{Resource, getrlimit};
+
+use super::log_queue::dropped_lines;
 
 /// Clock ticks per second in `/proc`. Linux reports the same value to programs on every architecture.
 const TICKS_PER_SECOND: u64 = 100;
@@ -11,6 +14,8 @@ const TICKS_PER_SECOND: u64 = 100;
 const MEMORY: &str = "process_resident_memory_bytes";
 const PROCESSOR: &str = "process_cpu_seconds_total";
 const FILES: &str = "process_open_fds";
+const FILES_MAX: &str = "process_max_fds";
+const DROPPED_LINES: &str = "flotilla_log_lines_dropped_total";
 const START: &str = "process_start_time_seconds";
 const BUILD: &str = "flotilla_build_info";
 
@@ -18,6 +23,11 @@ pub(super) fn describe() {
     describe_gauge!(MEMORY, "Resident memory of the process in bytes");
     describe_counter!(PROCESSOR, "CPU time of the process in whole seconds");
     describe_gauge!(FILES, "Open file descriptors, including sockets");
+    describe_gauge!(FILES_MAX, "Limit of open file descriptors");
+    describe_counter!(
+        DROPPED_LINES,
+        "Lines of the log that were dropped, because its reader was too slow"
+    );
     describe_gauge!(START, "Start of the process in seconds since 1970");
     gauge!(START).set(SystemClock.now().as_millis() as f64 / 1_000.0);
     describe_gauge!(BUILD, "Always 1; the label contains the version");
@@ -32,6 +42,11 @@ pub(super) fn record() {
     }
     if let Some(seconds) = processor_seconds() {
         counter!(PROCESSOR).absolute(seconds);
+    }
+    counter!(DROPPED_LINES).absolute(dropped_lines());
+    if let Some(files_max) = getrlimit(Resource::Nofile).current {
+        #[expect(clippy::cast_precision_loss, reason = "a gauge needs no exact value")]
+        gauge!(FILES_MAX).set(files_max as f64);
     }
     if let Ok(files) = fs::read_dir("/proc/self/fd") {
         #[expect(clippy::cast_precision_loss, reason = "a gauge needs no exact value")]
