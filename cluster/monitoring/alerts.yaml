@@ -230,6 +230,30 @@ groups:
           summary: 'Node {{ $labels.instance }} and another node refuse each other'
           description: 'Their data belongs to different clusters, or an address is wrong. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#two-clusters'
+      - alert: FlotillaLinkBroken
+        expr: flotilla_node_conditions{kind="link-broken"} > 0
+        for: 45s
+        labels: {severity: critical}
+        annotations:
+          summary: 'Node {{ $labels.instance }} has a broken link to a node that is running'
+          description: 'Check firewalls and the MTU between their peer ports. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#broken-links'
+      - alert: FlotillaClockJumped
+        expr: max by (cluster) (flotilla_node_conditions{kind="clock-jumped"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The clocks of cluster {{ $labels.cluster }} have jumped ahead'
+          description: 'Correct them within 24 hours, or retention deletes records early. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#clock-jump'
+      - alert: FlotillaMoveBlocked
+        expr: max by (cluster) (flotilla_node_conditions{kind="move-blocked"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Replicas of cluster {{ $labels.cluster }} cannot move to a node that lacks disk space'
+          description: 'Enlarge its volume, or drain it. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#disk-space'
       - alert: FlotillaConnectionsExhausted
         expr: flotilla_node_conditions{kind="connections-exhausted"} > 0
         labels: {severity: warning}

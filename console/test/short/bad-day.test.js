@@ -70,7 +70,7 @@ describe('a bad day', () => {
     await suite.cluster.killNode(2);
     await suite.cluster.killNode(3);
     const page = await suite.open(t, '');
-    const finding = page.getByRole('listitem').filter({ hasText: 'The cluster has no majority' });
+    const finding = page.getByRole('listitem').filter({ hasText: 'This node reaches no majority' });
     await button(finding, 'Mute for a day').click();
     await page.reload();
     await shows(page, '1 muted finding');

@@ -64,6 +64,7 @@ impl Broker {
         tasks.spawn(reconcile::run(node.clone()));
         tasks.spawn(joining::run(node.clone()));
         tasks.spawn(clocks::run(node.clone()));
+        tasks.spawn(crate::controllers::deletion_clock::run(node.clone()));
         tasks.spawn(retention::run(node.clone(), api.jobs.clone()));
         tasks.spawn(compaction::run(node.clone()));
         tasks.spawn(open_transactions::run(

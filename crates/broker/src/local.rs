@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use flotilla_local::{Appending, LocalBroker, PartitionReader, ReadTarget};
 use flotilla_protocol::ApiError;
-use flotilla_types::Principal;
+use flotilla_types::{Principal, RaftGroupId};
 use futures::future::BoxFuture;
 
 use crate::api::Api;
 use crate::api::records::{FetchService, LocalAppender};
+use crate::core::majority;
 
 pub(crate) struct LocalInterface {
     pub(crate) api: Arc<Api>,
@@ -17,6 +18,10 @@ pub(crate) struct LocalInterface {
 impl LocalBroker for LocalInterface {
     fn appending(&self) -> Appending {
         LocalAppender::open(&self.api.produce)
+    }
+
+    fn lacks_majority(&self) -> bool {
+        majority::missing(&self.api.node, RaftGroupId::METADATA).is_some()
     }
 
     fn open_reader(

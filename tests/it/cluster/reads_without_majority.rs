@@ -70,6 +70,7 @@ async fn last_node_serves_its_copy_and_names_the_missing_nodes() {
     );
     let mut kafka = Connection::open(&node.kafka_address()).await;
     let metadata = kafka.ask(12, &all_topics).await;
+    assert_eq!(metadata.brokers.len(), 3, "the others may be a majority");
     for partition in &metadata.topics[0].partitions {
         assert_eq!((partition.error_code, partition.leader_id.0), (0, 1));
     }
@@ -151,7 +152,10 @@ async fn http_and_text_read(node: &Node) {
     }
     let cluster = get(&http, "/v1/cluster").await.unwrap().json();
     let headline = cluster["findings"][0]["problem"].as_str().unwrap();
-    assert!(headline.starts_with("total outage"), "{headline}");
+    assert!(
+        headline.starts_with("outage, unless only this node is cut off"),
+        "{headline}"
+    );
 
     let mut text = TextConnection::open(&node.text_address()).await.unwrap();
     text.writer.write("FETCH orders/0 0\r\n").await.unwrap();

@@ -1,16 +1,16 @@
-//! The clock of one of three nodes is two days ahead.
+//! The clock of one node, or of all nodes, is days ahead.
 
 use std::time::Duration;
 
 use flotilla_client::{Client, NewTopic, NodeId, ProducerConfig};
-use flotilla_harness::cluster::{Cluster, ClusterOptions};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
 use flotilla_harness::condition::until;
 use flotilla_harness::http::get;
 use flotilla_harness::phase::phase;
 use flotilla_harness::workload::{Writing, read_whole, write};
 
 use crate::support::faketime::set_clock;
-use crate::support::topics::name;
+use crate::support::topics::{create, name};
 
 const WRONG: NodeId = NodeId::new(3);
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -106,4 +106,66 @@ async fn a_wrong_clock_deletes_nothing() {
     }
     history.assert_promise_kept();
     assert_eq!(history.acknowledged_count(), 600);
+}
+
+/// Goal: all nodes start 30 days ahead. They keep the records of 7 days until an operator confirms the time on one of them.
+#[tokio::test(flavor = "multi_thread")]
+async fn jump_of_all_clocks_deletes_nothing_until_it_is_confirmed() {
+    let settings = vec![("broker.retention_check_ms", "100".to_owned())];
+    let mut cluster = Cluster::start_with(ClusterOptions {
+        node_count: 3,
+        settings,
+    })
+    .await;
+    let client = cluster.client().await;
+    let topic = name("week");
+    create(&client, &topic, 3, 3).await;
+    let writing = Writing {
+        topic: topic.clone(),
+        producer: 1,
+        record_count: 30,
+        value_bytes: 10,
+        key_count: 30,
+    };
+    write(&client, &writing, ProducerConfig::default(), |_| ())
+        .await
+        .unwrap();
+    let readable = async || {
+        let partitions = client.admin().describe_cluster().await.ok()?.partitions;
+        let of_topic = partitions.iter().filter(|one| one.topic == topic);
+        let counts = of_topic.map(|one| Some(one.high_watermark?.get() - one.log_start?.get()));
+        counts.sum::<Option<u64>>()
+    };
+
+    phase("all nodes restart 30 days ahead");
+    for id in [1, 2, 3].map(NodeId::new) {
+        let node = cluster.node_mut(id);
+        assert!(node.stop().await.success());
+        set_clock(node, "+30d");
+    }
+    cluster.start_all().await;
+    let bootstrap = cluster.bootstrap_argument();
+    let run = async |command: &[&str]| {
+        flotilla(&[&["--bootstrap", &bootstrap], command].concat(), "").await
+    };
+    until("doctor offers the confirmation", TIMEOUT, async || {
+        run(&["doctor"])
+            .await
+            .stdout
+            .contains("cluster confirm-clock")
+            .then_some(())
+    })
+    .await;
+    assert_eq!(
+        until("all partitions have leaders", TIMEOUT, &readable).await,
+        30
+    );
+
+    phase("the operator confirms the time");
+    let confirmed = run(&["cluster", "confirm-clock"]).await;
+    assert!(confirmed.stdout.contains("720.0 hours"), "{confirmed:?}");
+    until("all records have expired", TIMEOUT, async || {
+        (readable().await == Some(0)).then_some(())
+    })
+    .await;
 }

@@ -41,7 +41,6 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("secrets", &["encoding"]),
     ("types", &[]),
     // log
-    ("base2histogram", &[]),
     ("raft", &["batch", "compute", "config", "net", "protocol", "state", "storage", "types"]),
     ("state", &["batch", "config", "types"]),
     ("storage", &["types"]),

@@ -1,6 +1,6 @@
 /** For codes that do not read well as words. */
 const TITLES: Record<string, string> = {
-  'no-majority': 'The cluster has no majority',
+  'no-majority': 'This node reaches no majority',
   'node-down': 'Node down',
   leaderless: 'Partitions without a leader',
   'under-replicated': 'Partitions lack a replica',

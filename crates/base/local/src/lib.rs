@@ -21,6 +21,9 @@ pub trait LocalBroker: Send + Sync + 'static {
     /// For a new connection. This is cheap, and needs no authentication.
     fn appending(&self) -> Appending;
 
+    /// Whether this node has reached no majority of the nodes for some seconds.
+    fn lacks_majority(&self) -> bool;
+
     /// Opens a reader of this node's replica. Fails if the node has none, or if the start offset is outside the log.
     fn open_reader(
         &self,

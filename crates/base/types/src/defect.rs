@@ -95,6 +95,16 @@ defects! {
     OldCopyTrusted = "old-copy-trusted",
     /// A node with an empty disk that starts before the others forms a cluster without a majority.
     FormClusterAlone = "form-cluster-alone",
+    /// A read is confirmed by a response that arrives after it, although the request was sent before.
+    LateResponseConfirms = "late-response-confirms",
+    /// A leader stays while its followers respond, even if no entry reaches them.
+    LeadWithoutCommits = "lead-without-commits",
+    /// Followers keep a leader to which they cannot connect.
+    FollowUnreachable = "follow-unreachable",
+    /// Leases do not grow with the round trips.
+    FixedLease = "fixed-lease",
+    /// A candidate starts a new election before a slow disk has stored the votes of the last.
+    FixedElectionTimeout = "fixed-election-timeout",
 }
 
 /// The injected defect, counted from 1, or 0 for none.

@@ -114,16 +114,23 @@ impl Maintenance {
             epoch,
         };
         let silent = self.sessions.silent(led, known, Instant::now());
-        let expiries = silent
-            .into_iter()
-            .map(|silent| expiry(silent, self.node.now()));
-        let expiries: Vec<_> = expiries.collect();
-        for some in expiries.chunks(EXPIRIES_IN_FLIGHT_MAX) {
-            join_all(some.iter().map(|expiry| propose(coordinator, expiry))).await;
+        let silent: Vec<_> = silent.into_iter().collect();
+        let now = self.node.now();
+        for some in silent.chunks(EXPIRIES_IN_FLIGHT_MAX) {
+            join_all(some.iter().map(|one| expire(coordinator, one.clone(), now))).await;
         }
     }
 
     async fn forget_idle(&self, coordinator: &Coordinator) {
+        // The commands also set the clock of the coordinator, so they cannot have the deletion time.
+        if !self
+            .node
+            .deletion_clock
+            .lag(self.node.now_at_least())
+            .is_zero()
+        {
+            return;
+        }
         let now = self.node.now();
         // The topics that keep a restored group are still hidden.
         let is_restoring = self.node.state().unfinished_restore().is_some();
@@ -219,11 +226,13 @@ impl Maintenance {
     }
 }
 
-async fn propose(coordinator: &Coordinator, command: &CoordinatorCommand) {
-    // If it fails, it is repeated in the next round.
-    if let Err(error) = coordinator.propose(command).await {
+/// Returns whether the command was applied. If not, it is repeated in the next round.
+async fn propose(coordinator: &Coordinator, command: &CoordinatorCommand) -> bool {
+    let proposed = coordinator.propose(command).await;
+    if let Err(error) = &proposed {
         tracing::debug!(group = %coordinator.raft_group(), %error, "cannot update a coordinator; retrying");
     }
+    proposed.is_ok()
 }
 
 fn sessions(state: &CoordinatorState) -> Vec<Known> {
@@ -282,37 +291,55 @@ fn rebalance_timeouts(id: &GroupId, group: &Group) -> impl Iterator<Item = (Sess
 }
 
 /// The command that ends a session that has timed out.
+async fn expire(coordinator: &Coordinator, silent: Session, now: Timestamp) {
+    if propose(coordinator, &expiry(silent.clone(), now)).await {
+        log_expiry(&silent);
+    }
+}
+
+fn log_expiry(silent: &Session) {
+    match silent {
+        Session::Member { group, member, .. } => {
+            tracing::info!(%group, %member, "a consumer group member has timed out");
+        }
+        Session::Revocation { group, member, .. } => {
+            tracing::info!(%group, %member, "a consumer group member has not released its partitions within max.poll.interval.ms");
+        }
+        // Every new group waits for further members in this way.
+        Session::Phase { group, .. } => {
+            tracing::debug!(%group, "a rebalance continues with the members that have answered");
+        }
+        Session::Instance { service, id, .. } => {
+            tracing::info!(%service, instance = id, "the lease of an instance of a service has ended");
+        }
+        Session::Owner { job, .. } => tracing::info!(%job, "a job owner has timed out"),
+    }
+}
+
 fn expiry(silent: Session, now: Timestamp) -> CoordinatorCommand {
     match silent {
         Session::Member {
             group,
             member,
             joined,
-        } => {
-            tracing::info!(%group, %member, "a consumer group member has timed out");
-            CoordinatorCommand::Expire {
-                group,
-                member,
-                joined,
-                now,
-            }
-        }
+        } => CoordinatorCommand::Expire {
+            group,
+            member,
+            joined,
+            now,
+        },
         Session::Revocation {
             group,
             member,
             joined,
             ..
-        } => {
-            tracing::info!(%group, %member, "a consumer group member has not released its partitions within max.poll.interval.ms");
-            CoordinatorCommand::Expire {
-                group,
-                member,
-                joined,
-                now,
-            }
-        }
+        } => CoordinatorCommand::Expire {
+            group,
+            member,
+            joined,
+            now,
+        },
         Session::Phase { group, step } => {
-            tracing::info!(%group, "a rebalance no longer waits for members that have not answered");
             let command = KafkaCommand::EndPhase { step };
             CoordinatorCommand::Kafka {
                 group,
@@ -325,7 +352,6 @@ fn expiry(silent: Session, now: Timestamp) -> CoordinatorCommand {
             id,
             registered,
         } => {
-            tracing::info!(%service, instance = id, "the lease of an instance of a service has ended");
             let command = ServiceCommand::Expire { id, registered };
             CoordinatorCommand::Service {
                 service,
@@ -334,7 +360,6 @@ fn expiry(silent: Session, now: Timestamp) -> CoordinatorCommand {
             }
         }
         Session::Owner { job, acquired } => {
-            tracing::info!(%job, "a job owner has timed out");
             CoordinatorCommand::Job(JobCommand::ExpireOwner { job, acquired, now })
         }
     }

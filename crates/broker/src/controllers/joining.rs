@@ -147,7 +147,7 @@ async fn register(node: &Node, is_admitted: bool) -> Result<Proposed, ApiError> 
             result => return result,
         }
     }
-    node.propose(&command, Instant::now() + ATTEMPT_TIMEOUT)
+    node.propose(&command, Instant::now() + node.raft.extend(ATTEMPT_TIMEOUT))
         .await
 }
 
@@ -163,9 +163,10 @@ async fn register_elsewhere(
          their data is lost too, see \"Lost majority\" in the runbooks",
     );
     for address in seeds {
+        let seed_timeout = node.raft.extend(SEED_TIMEOUT);
         let asked = timeout(
-            SEED_TIMEOUT,
-            node.propose_through(address, command, SEED_TIMEOUT),
+            seed_timeout,
+            node.propose_through(address, command, seed_timeout),
         );
         match asked.await {
             Ok(Err(error)) if error.code.is_retryable() => last_error = error,

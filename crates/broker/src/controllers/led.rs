@@ -32,6 +32,14 @@ impl Led {
         }
     }
 
+    /// A coordinator counts as empty.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        match self {
+            Self::Partition(partition) => partition.stored_bytes(),
+            Self::Coordinator(_) => 0,
+        }
+    }
+
     pub(crate) fn progress(&self) -> Vec<ReplicaProgress> {
         match self {
             Self::Partition(partition) => partition.progress(),

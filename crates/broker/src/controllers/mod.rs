@@ -6,6 +6,7 @@ pub(crate) mod audit_writer;
 pub(crate) mod clocks;
 pub(crate) mod compaction;
 pub(crate) mod coordinators;
+pub(crate) mod deletion_clock;
 pub(crate) mod format_level;
 pub(crate) mod joining;
 pub(crate) mod kafka_address;

@@ -116,7 +116,7 @@ fn due(node: &Node, state: &MetadataState, with_unplanned: bool) -> Vec<Move> {
 }
 
 async fn advance(node: &Node, moves: &[Move], slots: &mut MoveSlots) {
-    let groups: Vec<_> = moves.iter().map(|one| one.group).collect();
+    let groups = with_room(node, moves);
     let chosen = slots.choose(&groups, Instant::now());
     let chosen = moves.iter().filter(|one| chosen.contains(&one.group));
     let able = &node.raft.able_peers();
@@ -138,6 +138,49 @@ async fn advance(node: &Node, moves: &[Move], slots: &mut MoveSlots) {
             slots.note(group, entries_behind, Instant::now());
         }
     }
+}
+
+/// The groups whose moves may continue. A copy begins only if it fits on its node, beside the others from this node.
+fn with_room(node: &Node, moves: &[Move]) -> Vec<RaftGroupId> {
+    let reports = node.raft.peer_reports().into_iter();
+    let mut spare: BTreeMap<_, _> = reports
+        .map(|(id, report)| (id, report.spare_bytes))
+        .collect();
+    let mut groups = Vec::new();
+    for one in moves {
+        let bytes = one.led.stored_bytes();
+        let progress = one.led.progress();
+        let member = |id: NodeId| progress.iter().find(|replica| replica.node == id);
+        let is_short = |id: &&NodeId| {
+            member(**id).is_none() && spare.get(id).is_some_and(|spare| *spare < bytes)
+        };
+        if let Some(id) = one.wanted.iter().find(is_short) {
+            let message = format!(
+                "replicas wait to move to node {id}, which lacks disk space: raft group {} needs {} MiB",
+                one.group,
+                bytes.div_ceil(1 << 20)
+            );
+            let conditions = node.raft.conditions();
+            conditions.raise_for(
+                "move-blocked",
+                &format!("node {id}"),
+                message,
+                2 * CHECK_INTERVAL,
+            );
+            continue;
+        }
+        let copying = one
+            .wanted
+            .iter()
+            .filter(|id| !member(**id).is_some_and(|replica| replica.is_voter));
+        for id in copying {
+            spare
+                .entry(*id)
+                .and_modify(|spare| *spare = spare.saturating_sub(bytes));
+        }
+        groups.push(one.group);
+    }
+    groups
 }
 
 async fn finish(node: &Node, one: &Move) {

@@ -25,6 +25,7 @@ use crate::core::parts::{BrokerParts, RecordRoom};
 use crate::core::peers::Peers;
 use crate::core::reconciled::Reconciled;
 use crate::core::time::agreed::AgreedTime;
+use crate::core::time::deletion::{DeletionClock, DeletionTime};
 use crate::core::topic_searches::TopicSearches;
 use crate::core::usage::Usage;
 
@@ -54,6 +55,7 @@ pub(crate) struct Node {
     /// Authenticates callers. `None` if authentication is off.
     pub(crate) authenticator: Option<Authenticator>,
     pub(crate) agreed_time: AgreedTime,
+    pub(crate) deletion_clock: DeletionClock,
     pub(crate) archive: Option<Arc<NodeArchive>>,
     pub(crate) topic_searches: TopicSearches,
     parts: BrokerParts,
@@ -99,6 +101,7 @@ impl Node {
                 .as_ref()
                 .map(|archive| NodeArchive::install(archive, &parts)),
             agreed_time: AgreedTime::default(),
+            deletion_clock: DeletionClock::default(),
             topic_searches: TopicSearches::default(),
             config,
             parts,
@@ -124,9 +127,14 @@ impl Node {
         self.parts.clock.now()
     }
 
-    /// The time for decisions that must not be early, such as the deletion of old records.
+    /// The time for decisions that must not be early.
     pub(crate) fn now_at_least(&self) -> Timestamp {
         self.agreed_time.at_least(self.now())
+    }
+
+    /// The time by which the age of data is measured before it is deleted.
+    pub(crate) fn deletion_time(&self) -> DeletionTime {
+        self.deletion_clock.time(self.now_at_least())
     }
 
     /// The offset of the first record of the partition that can be read.
@@ -145,7 +153,7 @@ impl Node {
             return None;
         }
         let retention_ms = self.state().topic(topic)?.config.retention_ms()?;
-        Some(self.now_at_least().minus_millis(retention_ms))
+        Some(self.deletion_time().get().minus_millis(retention_ms))
     }
 
     pub(crate) fn room(&self) -> RecordRoom {

@@ -260,11 +260,12 @@ async fn ask(
 ) -> Option<ReportReplicationResponse> {
     let asking = async {
         let channel = node.peers.channel(peer).await?;
-        let request = Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT);
+        let request =
+            Origin::ask_only(request, node.peers.cluster(), node.raft.extend(ASK_TIMEOUT));
         let response = call_peer(channel, request).await;
         response.map_err(|status| node.peers.failed_to_read(peer, &status))
     };
     // The inner timeout would close the connection, which other calls share.
-    let response = timeout(ASK_TIMEOUT * 3 / 4, asking).await;
+    let response = timeout(node.raft.extend(ASK_TIMEOUT) * 3 / 4, asking).await;
     Some(response.ok()?.ok()?.into_inner())
 }

@@ -50,6 +50,24 @@ const KINDS: &[Kind] = &[
         advice: "correct the files before the node restarts, and let it read them",
         command: "sudo systemctl reload flotilla",
     },
+    Kind {
+        code: "clock-jumped",
+        severity: Severity::Warning,
+        advice: "correct the clocks if they are wrong; only if they are right, confirm them, which deletes the records that are too old by now",
+        command: "flotilla cluster confirm-clock",
+    },
+    Kind {
+        code: "link-broken",
+        severity: Severity::Critical,
+        advice: "repair the network between the peer ports of the two nodes: see \"Broken links\" in the runbooks",
+        command: "",
+    },
+    Kind {
+        code: "move-blocked",
+        severity: Severity::Warning,
+        advice: "enlarge the volume of that node, or drain it, which also ends the moves to it",
+        command: "flotilla cluster moves",
+    },
     CONNECTIONS_EXHAUSTED,
     Kind {
         code: "memory-exhausted",
@@ -92,7 +110,7 @@ const KINDS: &[Kind] = &[
 const CONNECTIONS_EXHAUSTED: Kind = Kind {
     code: "connections-exhausted",
     severity: Severity::Warning,
-    advice: "stop the client that holds the connections, which the log of the node names, or raise the connections_max of that port",
+    advice: "stop the client that holds the connections, which the log of the node names, or raise the limit that the finding names",
     command: "",
 };
 

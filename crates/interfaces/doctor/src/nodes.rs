@@ -12,6 +12,8 @@ use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 use crate::recoveries;
 
+/// For a group that has no leader, although a majority of its replicas responds.
+pub(crate) const ELECTION_ADVICE: &str = "wait for the election; if it takes longer than a minute, look for slow disks, slow links and nodes without processor time";
 /// The nodes act on a difference of 10 seconds.
 const CLOCK_DIFFERENCE_MS: u64 = 2_000;
 const DISK_FREE_PERCENT_MIN: u64 = 15;
@@ -34,17 +36,18 @@ const SHARED_SETTINGS: [&str; 10] = [
 pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: &[NodeReport]) {
     let cluster = &survey.cluster;
     if cluster.metadata_leader.is_none() {
-        let problem = describe_outage(cluster);
-        findings
-            .add(Severity::Critical, "no-majority", problem)
-            .remedy(
-                "start the nodes that are down, or repair the network between them",
-                "",
-            )
-            .remedy(recoveries::ADVICE, recoveries::COMMAND);
+        examine_outage(findings, cluster);
     }
     let has_majority = cluster.metadata_leader.is_some();
+    let conditions = survey.conditions.as_deref().unwrap_or_default();
     for node in &cluster.nodes {
+        // The finding about the link says that the node runs.
+        let is_running = conditions
+            .iter()
+            .any(|one| one.kind == "link-broken" && one.subject == format!("node {}", node.id));
+        if is_running {
+            continue;
+        }
         findings.about("node", node.id, |findings| {
             examine_membership(findings, node, reports, has_majority)
         });
@@ -53,27 +56,49 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: 
         findings.about("node", report.node, |findings| {
             examine_disk(findings, survey, report);
             examine_node(findings, survey, report);
+            examine_clock(findings, report, reports);
         });
     }
     compare(findings, reports);
 }
 
-fn describe_outage(cluster: &ClusterDescription) -> String {
+/// A node without a majority cannot tell whether the others are down, or it is cut off from them.
+fn examine_outage(findings: &mut Findings, cluster: &ClusterDescription) {
     let down = cluster.nodes.iter().filter(|node| !node.alive);
     let down: Vec<_> = down.map(|node| node.id.to_string()).collect();
-    let down = match down.as_slice() {
+    let node = cluster.answered_by;
+    if 2 * down.len() < cluster.nodes.len() && !cluster.nodes.is_empty() {
+        let problem = format!(
+            "node {node} knows no leader of the metadata, although most nodes respond; topics cannot be changed through it"
+        );
+        findings
+            .add(Severity::Critical, "no-majority", problem)
+            .remedy(ELECTION_ADVICE, "flotilla cluster status");
+        return;
+    }
+    let effect = if cluster.partitions.iter().all(|one| one.leader.is_none()) {
+        "nothing can be written through it, and its reads may be behind"
+    } else {
+        "it cannot change topics, and writes only to partitions with a leader"
+    };
+    let missing = match down.as_slice() {
         [] => String::new(),
         all => format!(" (missing: {})", all.join(", ")),
     };
-    let node = cluster.answered_by;
-    let cause = format!("node {node} reaches no majority of the nodes{down}");
-    if cluster.partitions.iter().all(|one| one.leader.is_none()) {
-        format!("total outage: {cause}; nothing can be written, and reads may be behind")
-    } else {
-        format!(
-            "outage: {cause}; topics cannot be changed, and only partitions with a leader take records"
+    let problem = format!(
+        "outage, unless only this node is cut off: node {node} reaches no majority of the nodes{missing}; {effect}"
+    );
+    findings
+        .add(Severity::Critical, "no-majority", problem)
+        .remedy(
+            "ask the other nodes, which may be working",
+            "flotilla doctor --bootstrap OTHER_NODE",
         )
-    }
+        .remedy(
+            "start the nodes that are down, or repair the network between them",
+            "",
+        )
+        .remedy(recoveries::ADVICE, recoveries::COMMAND);
 }
 
 fn examine_membership(
@@ -211,22 +236,6 @@ fn examine_node(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
             finding.remedy(advice, format!("flotilla cluster drain {node} --wait"));
         }
     }
-    let difference_ms = report.clock_ahead_ms.unsigned_abs();
-    if difference_ms >= CLOCK_DIFFERENCE_MS {
-        let (by, direction) = (
-            roughly(Duration::from_millis(difference_ms)),
-            if report.clock_ahead_ms > 0 {
-                "ahead of"
-            } else {
-                "behind"
-            },
-        );
-        let problem = format!("the clock of node {node} is {by} {direction} that of another node");
-        findings.add(Severity::Warning, "clock", problem).remedy(
-            "synchronize the clocks of all machines",
-            "sudo timedatectl set-ntp true",
-        );
-    }
     examine_certificate(findings, survey, report);
     let setting = |key| report.settings.get(key).map_or("", String::as_str);
     let is_loopback = ["127.", "localhost", "[::1]"]
@@ -240,6 +249,28 @@ fn examine_node(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
         findings
             .add(Severity::Note, "no-authentication", problem)
             .remedy("set auth.enabled, as docs/security.md describes", "");
+    }
+}
+
+/// Compares with the median, because the clock of the node that was asked may be the wrong one.
+fn examine_clock(findings: &mut Findings, report: &NodeReport, reports: &[NodeReport]) {
+    let node = report.node;
+    let mut all: Vec<_> = reports.iter().map(|one| one.clock_ahead_ms).collect();
+    all.sort_unstable();
+    let median_ms = if all.len() > 2 { all[all.len() / 2] } else { 0 };
+    let ahead_ms = report.clock_ahead_ms.saturating_sub(median_ms);
+    let difference_ms = ahead_ms.unsigned_abs();
+    if difference_ms >= CLOCK_DIFFERENCE_MS {
+        let (by, direction) = (
+            roughly(Duration::from_millis(difference_ms)),
+            if ahead_ms > 0 { "ahead of" } else { "behind" },
+        );
+        let problem =
+            format!("the clock of node {node} is {by} {direction} those of the other nodes");
+        findings.add(Severity::Warning, "clock", problem).remedy(
+            "synchronize the clocks of all machines",
+            "sudo timedatectl set-ntp true",
+        );
     }
 }
 

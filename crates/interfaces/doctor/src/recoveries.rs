@@ -10,8 +10,8 @@ use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 
 /// The advice for a majority that does not come back.
-pub(crate) const ADVICE: &str = "only if the disks of a majority are lost for good, stop the other nodes and \
-    recover them, as docs/runbooks.md#lost-majority describes";
+pub(crate) const ADVICE: &str = "are the disks of a majority really gone for good? Nodes that are stopped, slow or cut off \
+    continue without a loss. Only if the disks are gone, recover the other nodes, as docs/runbooks.md#lost-majority describes";
 pub(crate) const COMMAND: &str = "flotilla recover --survivors IDS --dry-run";
 
 /// A recovery is reported for this long.

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flotilla_client::PartitionDescription;
-use flotilla_client::admin::{ClusterSurvey, GroupLag};
+use flotilla_client::admin::{ClusterSurvey, GroupLag, ReplicaState};
 
 use crate::command::about;
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
-use crate::recoveries;
+use crate::{nodes, recoveries};
 
 /// A group without members is reported after this time, and one with members after `LAG_MAX`.
 const STOPPED_AFTER: Duration = Duration::from_secs(60);
@@ -24,11 +24,18 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
             "leaderless",
             format!("without a leader, and not writable: {partitions}"),
         );
-        finding.remedy(
-            "find the nodes that have their replicas, and start them",
-            "flotilla cluster status",
-        );
-        finding.remedy(recoveries::ADVICE, recoveries::COMMAND);
+        if cluster
+            .leaderless()
+            .any(|partition| lacks_replicas(survey, partition))
+        {
+            finding.remedy(
+                "find the nodes that have their replicas, and start them",
+                "flotilla cluster status",
+            );
+            finding.remedy(recoveries::ADVICE, recoveries::COMMAND);
+        } else {
+            finding.remedy(nodes::ELECTION_ADVICE, "flotilla cluster status");
+        }
     }
     if let Some(partitions) = described(survey.replication.under_replicated(cluster)) {
         let finding = findings.add(
@@ -117,4 +124,16 @@ fn described<'a>(partitions: impl Iterator<Item = &'a PartitionDescription>) -> 
         "partitions"
     };
     (!names.is_empty()).then(|| format!("{} {noun} of {}{more}", names.len(), topics.join(", ")))
+}
+
+/// Whether half of the replicas are on nodes that do not answer, or are damaged.
+fn lacks_replicas(survey: &ClusterSurvey, partition: &PartitionDescription) -> bool {
+    let missing = partition.replicas.iter().filter(|replica| {
+        let known = survey
+            .replication
+            .replica(partition.raft_group, replica.node);
+        let is_damaged = known.is_some_and(|known| known.state == ReplicaState::NotServing);
+        is_damaged || !survey.cluster.is_alive(replica.node)
+    });
+    2 * missing.count() >= partition.replicas.len()
 }

@@ -27,6 +27,10 @@ const IN_FLIGHT_MAX: usize = 32;
 /// Smaller responses are not counted against the memory of the node.
 const COUNTED_BYTES_MIN: usize = 16 << 10;
 
+/// While the node reaches no majority, it closes each connection after this time. A client asks the nodes to which it is connected,
+/// and tries the others only after it has lost a connection.
+const MINORITY_CONNECTION_AGE_MAX: Duration = Duration::from_secs(5);
+
 /// A request without a response, its share of the memory of the connection, and its bytes, which hold that of the node.
 type Queued = (PendingResponse, OwnedSemaphorePermit, Bytes);
 
@@ -92,6 +96,7 @@ async fn read(
     // Extending a timer is cheaper than a new one for each request.
     let mut idle = pin!(sleep(session.config.idle_limit));
     let mut stopped = pin!(stop.cancelled());
+    let mut majority_check_at = Instant::now() + MINORITY_CONNECTION_AGE_MAX;
     loop {
         if frames.is_unauthenticated {
             // One request at a time. The previous one may have been the last step of SASL.
@@ -104,6 +109,13 @@ async fn read(
         }
         stop.run_until_cancelled(session.throttle.pause()).await;
         let now = Instant::now();
+        if now >= majority_check_at {
+            if session.local.lacks_majority() {
+                tracing::debug!(client = %session.address, "closed the connection of a Kafka client, so that it looks for a majority");
+                return;
+            }
+            majority_check_at = now + MINORITY_CONNECTION_AGE_MAX / 5;
+        }
         session.produce_order.lock().on_wait_started(now);
         idle.as_mut().reset(now + session.config.idle_limit);
         let next = tokio::select! {

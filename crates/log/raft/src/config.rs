@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
+/// Longer than any process runs. Milliseconds.
+const NEVER_MS: u64 = 10 * 365 * 24 * 3_600_000;
+
 /// Configuration of the Raft groups of one node. All nodes of a cluster should have the same values.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
     /// Interval between the heartbeats of a leader. Milliseconds; default 150.
     pub heartbeat_ms: u64,
-    /// Minimum of the random election timeout. Milliseconds; default 450.
+    /// How long a replica that knows no leader waits for one before it stands for election. Milliseconds; default 450.
     pub election_min_ms: u64,
-    /// Maximum of the random election timeout, and the time for which followers refuse to vote for another
-    /// candidate after the last message of their leader. Milliseconds; default 750.
+    /// The lease of a leader on a fast network: how long followers keep it after its last message. Two round trips are added.
+    /// Milliseconds; default 750.
     pub election_max_ms: u64,
     /// How long the other replicas wait for the preferred leader to initialize a new group before they do it
     /// themselves. Milliseconds; default 3,000.
@@ -18,7 +21,8 @@ pub struct RaftConfig {
     /// Time for which the only founding node waits before it forms a cluster. It may have lost its disk, and the nodes that
     /// joined it later connect within this time. Milliseconds; default 0.
     pub lone_founder_wait_ms: u64,
-    /// Timeout of a replication request. Milliseconds; default 5,000.
+    /// The first timeout of a replication request, and the time after which a leader whose entries are not committed resigns.
+    /// Both double when they expire. Milliseconds; default 5,000.
     pub replication_timeout_ms: u64,
     /// Interval at which changed state is passed to storage. Milliseconds; default 1,000.
     pub save_interval_ms: u64,
@@ -64,8 +68,7 @@ pub struct RaftConfigError {
 }
 
 impl RaftConfig {
-    /// How long a leader may receive no response from a majority before it is no longer reported as the leader.
-    /// After an election timeout, its followers are free to elect another one.
+    /// How long a node may be silent before it counts for no majority.
     pub(crate) fn leadership_doubt(&self) -> Duration {
         Duration::from_millis(2 * self.election_max_ms)
     }
@@ -81,12 +84,6 @@ impl RaftConfig {
         Duration::from_millis(self.election_max_ms)
     }
 
-    /// A leader waits for the response to a heartbeat for as long as that can renew its lease. Otherwise, it would refuse
-    /// all proposals if responses are slow, while its heartbeats prevent the election of another leader.
-    pub(crate) fn heartbeat_timeout(&self) -> Duration {
-        Duration::from_millis(self.election_max_ms)
-    }
-
     pub(crate) fn quiesce_after(&self) -> Option<Duration> {
         self.quiesce_after_ms.map(Duration::from_millis)
     }
@@ -97,31 +94,37 @@ impl RaftConfig {
 
     /// The configuration of openraft. `name` identifies the group in its messages.
     pub(crate) fn to_openraft(&self, name: &str) -> Result<openraft::Config, RaftConfigError> {
+        if self.election_min_ms >= self.election_max_ms {
+            let reason = format!(
+                "election_min_ms ({}) must be less than election_max_ms ({})",
+                self.election_min_ms, self.election_max_ms
+            );
+            return Err(RaftConfigError { reason });
+        }
         let config = openraft::Config {
             cluster_name: name.to_owned(),
             heartbeat_interval: self.heartbeat_ms,
             // A follower that has just acknowledged records needs no additional heartbeat.
             heartbeat_min_interval: Some(self.heartbeat_ms / 2),
             election_timeout_min: self.election_min_ms,
-            election_timeout_max: self.election_max_ms,
-            enable_pre_vote: Some(true),
+            // The timers of the node send the heartbeats and start the elections, and `group` has the leases.
+            election_timeout_max: NEVER_MS,
+            enable_tick: false,
+            enable_elect: false,
             // A restarted leader must win an election before it continues: applied state is not synced.
             enable_leader_restore: Some(false),
-            // Heartbeats need not stop when the leader loses its quorum. A node sends no heartbeats to a node that
-            // does not respond to pings, so no follower stays with a leader that cannot hear it. The leader of an idle
-            // group, whose lease has expired, must be able to send heartbeats again.
-            quorum_loss_probe_interval: None,
             // Snapshots are checkpoints at the purge point. Only this crate knows when there is a new one.
             snapshot_policy: openraft::SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             purge_batch_size: 1,
-            install_snapshot_timeout: 10_000,
             max_payload_entries: 1_024,
             max_append_entries: Some(4_096),
             replication_lag_threshold: 100,
             log_stage_capacity: Some(1),
             api_channel_size: Some(4_096),
-            backoff: "50ms 100ms 200ms 400ms 1s 1s 1s 1s".to_owned(),
+            // A queued command names a range of the log, which is read in parts when it is applied.
+            enable_unbounded_state_machine_buffer: Some(false),
+            backoff: Some("50ms 100ms 200ms 400ms 1s 1s 1s 1s".to_owned()),
             ..openraft::Config::default()
         };
         config.validate().map_err(|error| RaftConfigError {

@@ -58,7 +58,8 @@ pub use partition::{
     Fenced, Isolation, Partition, Submitted, Ticket,
 };
 pub use peer::{
-    ConnectError, Connector, Destination, PeerServer, PeerStream, TcpConnector, WallClock,
+    ConnectError, Connector, Destination, PeerReport, PeerServer, PeerStream, TcpConnector,
+    WallClock,
 };
 pub use positions::{Batches, Cursor, ReadError};
 pub use replica::{Coordinator, Metadata, MoveStep};

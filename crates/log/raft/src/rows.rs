@@ -12,6 +12,7 @@
 //! | parked or new replica | `p` group u64, under the metadata group | its stage | when a replica is found damaged, or is opened after its group; rewritten | when it is rebuilt, dropped or removed |
 //! | exclusion | `e` group u64, under the metadata group | log id of the membership that does without this node | when a replica is emptied or dropped; rewritten | when it knows a younger membership, or the group is removed |
 //! | address | `n` node u64, under the metadata group | where that node listens for its peers | when this node learns of it; rewritten | when that node is removed |
+//! | deletion clock | `d`, under the metadata group | the cluster time, and by how much the deletion time was behind it | each minute, and after a jump of the clocks | never |
 //! | recovery | `r`, under the metadata group | the survivors of the latest recovery, and its stage | by that recovery; rewritten | never |
 //! | inventory | `s` founding ID u64, node u64, under the metadata group | what that survivor had before the recovery | by that recovery | those of other nodes at its end, all by the next one |
 //! | replacement | `h`, under the metadata group | the founding ID, and the first group that the lost data directory cannot have had | when a directory replaces a lost or outdated one; rewritten | by a recovery |
@@ -30,6 +31,7 @@ use crate::type_config::{RaftLogId, StoredMembership};
 pub(crate) const APPLIED: &[u8] = b"a";
 pub(crate) const INSTALLED: &[u8] = b"l";
 pub(crate) const RECOVERY: &[u8] = b"r";
+pub(crate) const DELETION_CLOCK: &[u8] = b"d";
 const INVENTORY: u8 = b's';
 pub(crate) const REPLACEMENT: &[u8] = b"h";
 const CHECKPOINT: u8 = b'c';

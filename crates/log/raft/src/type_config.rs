@@ -20,19 +20,21 @@ pub(crate) type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>;
 pub(crate) type CommittedLeaderId = <LeaderId as openraft::vote::RaftLeaderId>::Committed;
 pub(crate) type Vote = openraft::Vote<LeaderId>;
 pub(crate) type RaftLogId = openraft::LogId<CommittedLeaderId>;
-pub(crate) type Payload = EntryPayload<Command, u64, ()>;
+pub(crate) type Payload = EntryPayload<Command, Membership>;
 pub(crate) type Entry = openraft::Entry<CommittedLeaderId, Payload>;
 pub(crate) type Membership = openraft::Membership<u64, ()>;
-pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, u64, ()>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, ()>;
+pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
 pub(crate) type SnapshotData = Cursor<Bytes>;
-pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, (), SnapshotData>;
+pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, Membership, SnapshotData>;
 
 impl RaftTypeConfig for TypeConfig {
     type D = Command;
     type R = Reply;
     type NodeId = u64;
     type Node = ();
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, ()>;
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;

@@ -1,5 +1,6 @@
 //! The `ClusterAdmin` service: cluster state and replica placement.
 
+mod clock;
 mod messages;
 mod nodes;
 mod placement;

@@ -46,7 +46,7 @@ async fn ask(
 ) -> Option<v1::NodeReport> {
     let channel = node.peers.channel(peer).await.ok()?;
     let asked_at = node.own_time().as_millis();
-    let request = Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT);
+    let request = Origin::ask_only(request, node.peers.cluster(), node.raft.extend(ASK_TIMEOUT));
     let response = call_peer(channel, request).await;
     let mut report = response
         .map_err(|status| node.peers.failed_to_read(peer, &status))

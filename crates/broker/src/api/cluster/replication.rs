@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::{ClusterService, Viewer};
 use crate::api::metadata::MetadataLinkService;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::replication::{Reports, own_report};
@@ -47,6 +48,7 @@ impl LocalCall for v1::DescribeReplicationRequest {
         let node = service.node();
         node.refuse_when_stopping()?;
         node.require_some_rule(&origin)?;
+        majority::note_if_missing(node, RaftGroupId::METADATA, &origin);
         let deadline = Instant::now() + SETTLING_TIMEOUT;
         let reports = Reports::collect(node, ReportReplicationRequest::default()).await;
         let mut groups = describe_groups(node, &reports);

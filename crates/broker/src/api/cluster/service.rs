@@ -7,6 +7,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{Leadership, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::ReplicaGoal;
+use flotilla_types::RaftGroupId;
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicName};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,6 +19,7 @@ use super::viewer::Viewer;
 use crate::api::metadata::node_messages;
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
+use crate::core::majority;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::peers::call_peer;
@@ -138,12 +140,16 @@ impl LocalCall for v1::DescribeClusterRequest {
         // An operator may stop a node because it is reported as drained. A node that has just started and does
         // not know the latest metadata must not report that.
         let is_current = origin.local_only()
-            || matches!(timeout(CATCH_UP_TIMEOUT, node.catch_up()).await, Ok(Ok(())));
+            || matches!(
+                timeout(node.raft.extend(CATCH_UP_TIMEOUT), node.catch_up()).await,
+                Ok(Ok(()))
+            );
         let (state, partitions) = if origin.local_only() {
             (node.state(), own_statuses(node).await)
         } else {
             all_statuses(node).await
         };
+        majority::note_if_missing(node, RaftGroupId::METADATA, &origin);
         let metadata_leader = confirmed_metadata_leader(node);
         let mut cluster = v1::DescribeClusterResponse {
             cluster_id: node.peers.cluster().to_string(),
@@ -186,7 +192,9 @@ impl LocalCall for v1::DescribeNodesRequest {
         service: &ClusterService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
-        let (node, origin) = (&service.node, &origin);
+        let node = &service.node;
+        let origin = &origin;
+        majority::note_if_missing(node, RaftGroupId::METADATA, origin);
         let mut nodes = super::nodes::describe(node, service.reporter.get(), self, origin).await;
         for report in &mut nodes {
             Viewer { node, origin }.metrics(&mut report.metrics);

@@ -35,7 +35,7 @@ pub(crate) async fn all_statuses(node: &Node) -> (Arc<MetadataState>, Vec<v1::Pa
     reports.insert(node.id, own_statuses(node).await);
     let state = node.state();
     let mut statuses = placed_statuses(&state);
-    for status in without_closed_leaders(reports) {
+    for status in without_disowned_leaders(reports) {
         if let Some(known) = statuses.get_mut(&(status.topic.clone(), status.index)) {
             merge(known, status);
         }
@@ -118,21 +118,31 @@ fn compaction_status(
         })
 }
 
-/// A follower that cannot elect another leader still names the last one, even if that node has lost its replica.
-fn without_closed_leaders(
+/// A follower that cannot elect another leader still names the last one, even if that node has lost its replica or its
+/// majority. So a leader that has reported must name itself.
+fn without_disowned_leaders(
     reports: BTreeMap<NodeId, Vec<v1::PartitionStatus>>,
 ) -> impl Iterator<Item = v1::PartitionStatus> {
-    let groups = |report: &[v1::PartitionStatus]| -> BTreeSet<_> {
-        report.iter().map(|status| status.raft_group).collect()
+    let led_by = |node: &NodeId, report: &[v1::PartitionStatus]| -> BTreeSet<_> {
+        let leads = |status: &&v1::PartitionStatus| {
+            status
+                .leader
+                .is_some_and(|leader| leader.node_id == node.get())
+        };
+        report
+            .iter()
+            .filter(leads)
+            .map(|status| status.raft_group)
+            .collect()
     };
-    let open: BTreeMap<_, _> = (reports.iter())
-        .map(|(node, report)| (node.get(), groups(report)))
+    let led: BTreeMap<_, _> = (reports.iter())
+        .map(|(node, report)| (node.get(), led_by(node, report)))
         .collect();
     reports.into_values().flatten().map(move |mut status| {
         let group = status.raft_group;
         status.leader.take_if(|leader| {
-            let open = open.get(&leader.node_id);
-            open.is_some_and(|groups| !groups.contains(&group))
+            let led = led.get(&leader.node_id);
+            led.is_some_and(|groups| !groups.contains(&group))
         });
         status
     })
@@ -141,7 +151,7 @@ fn without_closed_leaders(
 async fn ask_for_statuses(node: &Node, peer: NodeId) -> Option<Vec<v1::PartitionStatus>> {
     let channel = node.peers.channel(peer).await.ok()?;
     let request = v1::DescribeClusterRequest::default();
-    let request = Origin::ask_only(request, node.peers.cluster(), ASK_TIMEOUT);
+    let request = Origin::ask_only(request, node.peers.cluster(), node.raft.extend(ASK_TIMEOUT));
     match call_peer(channel, request).await {
         Ok(response) => Some(response.into_inner().partitions),
         Err(status) => {
@@ -247,17 +257,19 @@ mod tests {
     }
 
     #[test]
-    fn node_without_an_open_replica_is_no_leader() {
+    fn node_that_does_not_name_itself_is_no_leader() {
         let leader_of = |reports: &[(u64, Vec<v1::PartitionStatus>)]| {
             let reports = reports.iter().cloned();
             let reports = reports.map(|(node, report)| (NodeId::new(node), report));
-            let first = without_closed_leaders(reports.collect()).next().unwrap();
+            let first = without_disowned_leaders(reports.collect()).next().unwrap();
             first.leader.map(|leader| leader.node_id)
         };
         let follower = (1, vec![status(Some((2, 5)), None)]);
         let leader = (2, vec![status(Some((2, 5)), Some(70))]);
         assert_eq!(leader_of(&[follower.clone(), leader]), Some(2));
         assert_eq!(leader_of(&[follower.clone(), (2, Vec::new())]), None);
+        let unconfirmed = (2, vec![status(None, Some(70))]);
+        assert_eq!(leader_of(&[follower.clone(), unconfirmed]), None);
         assert_eq!(leader_of(&[follower]), Some(2));
     }
 

@@ -206,7 +206,7 @@ async fn resolve(service: &TransactionService, coordinator: &Coordinator, pendin
 async fn forget_ids(service: &TransactionService) {
     loop {
         sleep(EXPIRY_INTERVAL).await;
-        let now = service.node.now_at_least();
+        let now = service.node.deletion_time().get();
         let before = now.minus_millis(TRANSACTIONAL_ID_EXPIRY_MS);
         for coordinator in led_coordinators(service) {
             if coordinator.look(|state| state.transactions().has_idle(before)) {

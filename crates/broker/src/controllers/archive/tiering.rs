@@ -64,7 +64,7 @@ async fn offload_all(api: &Api, started: Timestamp) -> Result<(), String> {
         let local = LocalRetention::new(local.ms, if is_pressed { Some(0) } else { local.bytes });
         let ends = timeout(
             STEP_TIMEOUT,
-            partition.due_offload_ends(node.now_at_least(), local),
+            partition.due_offload_ends(node.deletion_time().get(), local),
         )
         .await;
         due.extend(
@@ -189,7 +189,11 @@ async fn expire(
         .retention_ms()
         .filter(|_| node.agreed_time.is_agreed())
     {
-        let oldest_ms = node.now_at_least().minus_millis(retention_ms).as_millis();
+        let oldest_ms = node
+            .deletion_time()
+            .get()
+            .minus_millis(retention_ms)
+            .as_millis();
         let end = archive
             .reader
             .expired_end(origin, id, offloaded.clone(), oldest_ms)

@@ -187,7 +187,8 @@ impl Archiver<'_> {
             .filter(|_| node.agreed_time.is_agreed())
         {
             let now = node
-                .now_at_least()
+                .deletion_time()
+                .get()
                 .min(Timestamp::from_millis(last.written_at_ms));
             let oldest = now.minus_millis(self.config.retention.as_millis() as u64);
             let oldest = recent_loss(&node.state(), now).map_or(oldest, |loss| loss.min(oldest));

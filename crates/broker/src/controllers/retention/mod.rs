@@ -98,7 +98,12 @@ async fn correct_clock(node: &Node, partition: &Partition) {
 
 async fn retain(node: &Node, partition: &Partition, config: &TopicConfig) {
     for _ in 0..STEPS_MAX {
-        match timeout(STEP_TIMEOUT, partition.retain(node.now_at_least(), config)).await {
+        match timeout(
+            STEP_TIMEOUT,
+            partition.retain(node.deletion_time().get(), config),
+        )
+        .await
+        {
             Ok(Ok(true)) => {}
             Ok(Ok(false)) | Err(_) => return,
             Ok(Err(error)) => {

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Maximum difference between clocks that count as equal, in milliseconds.
-const TOLERANCE_MS: i64 = 10_000;
+pub(super) const TOLERANCE_MS: i64 = 10_000;
 /// How long the agreed time must have run evenly before clocks of partitions are set back to it. After a power failure
 /// the clocks of all nodes can be in the past until they are synchronized.
 const STEADY_MIN: Duration = Duration::from_secs(600);
@@ -51,7 +51,7 @@ struct Course {
 
 /// A time of day at a moment of the monotonic clock.
 #[derive(Clone, Copy)]
-struct Reading {
+pub(super) struct Reading {
     at: Instant,
     time: Timestamp,
 }
@@ -140,6 +140,11 @@ impl AgreedTime {
 }
 
 impl Reading {
+    pub(super) fn now(time: Timestamp) -> Self {
+        let at = Instant::now();
+        Self { at, time }
+    }
+
     /// The present time if it has advanced as much as the monotonic clock.
     fn continued(self) -> Timestamp {
         let elapsed_ms = self.at.elapsed().as_millis() as i64;
@@ -151,7 +156,7 @@ impl Reading {
     }
 
     /// How far `now` is ahead of the continued time, or 0 within the tolerance.
-    fn jump_ms(self, now: Timestamp) -> i64 {
+    pub(super) fn jump_ms(self, now: Timestamp) -> i64 {
         let ahead_ms = now.as_millis().saturating_sub(self.continued().as_millis());
         match ahead_ms.unsigned_abs() <= TOLERANCE_MS.unsigned_abs() {
             true => 0,

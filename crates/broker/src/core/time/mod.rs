@@ -2,3 +2,4 @@
 
 pub(crate) mod agreed;
 pub(crate) mod clock;
+pub(crate) mod deletion;

@@ -52,9 +52,12 @@ impl Brokers {
             let (cluster_id, nodes) = list_kafka_nodes_with_zones(&client.admin()).await?;
             let listener = call.session.config.listener;
             let down = nodes.iter().filter(|(node, _)| !node.alive);
-            let down = down.map(|(node, _)| node.id).collect();
+            let down: Vec<_> = down.map(|(node, _)| node.id).collect();
+            // A node without a majority may be the one that is cut off, so its clients must learn of the others.
+            let is_minority = 2 * down.len() >= nodes.len();
             let brokers = nodes
                 .into_iter()
+                .filter(|(node, _)| node.alive || is_minority)
                 .filter_map(|(node, zone)| read_broker(node, zone, listener));
             let brokers: Vec<_> = brokers.collect();
             if !brokers.is_empty() {
@@ -81,8 +84,14 @@ impl Brokers {
         numbers.find(|replica| is_lost && self.has(*replica))
     }
 
+    /// The brokers that this node reaches.
+    pub(super) fn reachable(&self) -> impl Iterator<Item = &Broker> {
+        let is_down = |broker: &Broker| self.down.iter().any(|node| number(*node) == broker.id);
+        self.brokers.iter().filter(move |broker| !is_down(broker))
+    }
+
     pub(super) fn has(&self, node: i32) -> bool {
-        self.brokers.iter().any(|broker| broker.id == node)
+        self.reachable().any(|broker| broker.id == node)
     }
 }
 
@@ -95,7 +104,7 @@ pub(super) fn read_broker(
         KafkaListener::Main => node.address,
         KafkaListener::External => node.external_address,
     };
-    let address = address.filter(|_| node.alive)?;
+    let address = address?;
     let (host, port) = address.rsplit_once(':')?;
     Some(Broker {
         id: number(node.id),

@@ -25,7 +25,7 @@ impl Exclusion {
     }
 
     /// Begins an exclusion of a replica that is open and still empty.
-    pub(super) fn begin(&self, excluded_by: RaftLogId) {
+    pub(crate) fn begin(&self, excluded_by: RaftLogId) {
         *self.0.lock() = Some(excluded_by);
     }
 

@@ -1,14 +1,18 @@
 //! One Raft group on this node: the functions that partitions, coordinators and the metadata group share.
 
 mod activity;
+mod election;
 mod exclusion;
 mod leaving;
 mod progress;
 mod quiescence;
+mod tenure;
+mod timing;
 
 #[cfg(test)]
 mod quiescence_test;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -20,10 +24,12 @@ use flotilla_types::{Defect, LeaderEpoch, LogIndex, NodeId, RaftGroupId, Term};
 use futures::future::BoxFuture;
 use openraft::async_runtime::{Instant, WatchReceiver};
 use openraft::errors::{ClientWriteError, ForwardReason};
-use openraft::raft::{ClientWriteResult, ReadPolicy, TransferLeaderRequest};
+use openraft::raft::linearizable_read::LinearizerOption;
+use openraft::raft::{ClientWriteResult, TransferLeaderRequest};
 use tokio::sync::{oneshot, watch};
 
-pub(crate) use self::activity::{Activated, Activity};
+pub(crate) use self::activity::Activated;
+pub(crate) use self::election::{Candidacy, Election, scatter};
 pub(crate) use self::exclusion::Exclusion;
 use self::leaving::Leaving;
 pub(crate) use self::leaving::RemovalProgress;
@@ -31,13 +37,14 @@ pub(crate) use self::progress::CAUGHT_UP_ENTRIES;
 pub use self::progress::{Lag, ReplicaProgress};
 use self::quiescence::Quiescence;
 pub(crate) use self::quiescence::{QuietClaim, UNCONFIRMED_MAX};
-use crate::codec::from_log_id;
+pub(crate) use self::tenure::Tenure;
+pub(crate) use self::timing::Timing;
 use crate::limits::GROUP_COMMAND_BYTES_MAX;
 use crate::log_store::AppendTimes;
 use crate::machine::Raft;
 use crate::opaque::Opaque;
 use crate::type_config::{
-    Callback, Command, CommittedLeaderId, RaftLogId, Reply, StoredMembership, TypeConfig, Vote,
+    Callback, Command, CommittedLeaderId, Reply, StoredMembership, TypeConfig, Vote,
 };
 
 /// An election that takes longer than this has probably failed.
@@ -89,7 +96,10 @@ pub(crate) struct GroupParts {
     pub(crate) log: GroupLog,
     pub(crate) append_times: Arc<AppendTimes>,
     pub(crate) quiescence: Arc<Quiescence>,
-    pub(crate) activity: Activity,
+    pub(crate) activated: Arc<Activated>,
+    pub(crate) timing: Arc<Timing>,
+    pub(crate) election: Election,
+    pub(crate) tenure: Tenure,
     /// The replicas that have asked to leave a group that this node leads.
     pub(crate) leaving: Arc<Leaving>,
     pub(crate) exclusion: Arc<Exclusion>,
@@ -113,9 +123,11 @@ impl Group {
     pub(crate) fn leadership(&self) -> Leadership {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
+        let term = Term::new(metrics.vote.leader_id.term);
+        let leader = metrics.current_leader.map(NodeId::new);
         Leadership {
-            leader: metrics.current_leader.map(NodeId::new),
-            epoch: LeaderEpoch::new(metrics.vote.leader_id.term),
+            leader: leader.filter(|leader| *leader != self.node || !self.tenure.has_ended(term)),
+            epoch: term.to_leader_epoch(),
         }
     }
 
@@ -123,24 +135,22 @@ impl Group {
         self.raft.server_metrics().borrow_watched().vote
     }
 
-    /// Whether this node leads and a majority has responded within `timeout`. A leader that receives no responses
-    /// still considers itself the leader until it hears of another one.
-    pub(crate) fn is_confirmed_leader(&self, timeout: Duration) -> bool {
-        if self.leading_term().is_none() {
-            return false;
-        }
-        if self.voters() == [self.node] {
-            return true;
-        }
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        metrics
-            .last_quorum_acked
-            .is_some_and(|acked| acked.elapsed() < timeout)
-    }
-
     /// The term in which this node leads, if it leads.
     pub(crate) fn leading_term(&self) -> Option<Term> {
+        let term = self.elected_term()?;
+        (!self.tenure.has_ended(term)).then_some(term)
+    }
+
+    pub(crate) fn is_candidate(&self) -> bool {
+        self.raft.server_metrics().borrow_watched().state == openraft::ServerState::Candidate
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.raft.metrics().borrow_watched().running_state.is_ok()
+    }
+
+    /// The term in which openraft leads. This node may have resigned from it.
+    fn elected_term(&self) -> Option<Term> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let leads = metrics.state == openraft::ServerState::Leader
@@ -155,12 +165,15 @@ impl Group {
     ) -> Option<Leadership> {
         let mut metrics = self.raft.server_metrics();
         loop {
+            let resigned = self.tenure.ended.notified();
             let leadership = self.leadership();
             if accept(&leadership) {
                 return Some(leadership);
             }
-            if metrics.changed().await.is_err() {
-                return None;
+            tokio::select! {
+                biased;
+                changed = metrics.changed() => changed.ok()?,
+                () = resigned => {}
             }
         }
     }
@@ -169,14 +182,40 @@ impl Group {
     /// committed before.
     pub(crate) fn confirm_leading(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
         Box::pin(async move {
-            self.require_leading()?;
+            let term = self.require_leading()?;
             if Defect::StaleRead.is_planted() {
                 return Ok(());
             }
-            let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
-            let unsettled = |_| ProposeError::Unsettled { group: self.id };
-            confirmed.map(drop).map_err(unsettled)
+            // Only responses to requests that are sent from now on count.
+            let option = LinearizerOption::new(Some(Duration::ZERO), true);
+            let confirming = self
+                .raft
+                .ensure_linearizable(option.with_wait_timeout(self.lease()));
+            let confirmed = async {
+                tokio::select! {
+                    biased;
+                    confirmed = confirming => confirmed.is_ok(),
+                    () = self.next_response(), if Defect::LateResponseConfirms.is_planted() => true,
+                }
+            };
+            match self.unless_resigned(term, confirmed).await {
+                Some(true) => Ok(()),
+                Some(false) | None => Err(ProposeError::Unsettled { group: self.id }),
+            }
         })
+    }
+
+    /// Waits until a follower acknowledges more entries, whenever they were sent.
+    async fn next_response(&self) {
+        let mut metrics = self.raft.data_metrics();
+        let before = metrics.borrow_watched().replication.clone();
+        while metrics.changed().await.is_ok() {
+            let now = &metrics.borrow_watched().replication;
+            if now.is_some() && *now != before {
+                return;
+            }
+        }
+        std::future::pending().await
     }
 
     /// Returns the term if this node leads, or an error with the current leader.
@@ -195,12 +234,19 @@ impl Group {
     ) -> Result<(), ProposeError> {
         let term = self.require_leading()?;
         let settled = applied_term.wait_for(|applied| *applied >= Some(term));
-        let deposed = self.wait_leadership(|now| now.epoch != term.to_leader_epoch());
+        let deposed = self.wait_deposed(term);
         let unsettled = ProposeError::Unsettled { group: self.id };
         tokio::select! {
             result = settled => result.map(drop).map_err(|_| unsettled),
-            _ = deposed => Err(unsettled),
+            () = deposed => Err(unsettled),
         }
+    }
+
+    /// Waits until this node no longer leads in this term.
+    pub(crate) async fn wait_deposed(&self, term: Term) {
+        let epoch = term.to_leader_epoch();
+        self.wait_leadership(|now| now.epoch != epoch || now.leader != Some(self.node))
+            .await;
     }
 
     /// Queues a command that is valid only in this leadership. `on_outcome` runs exactly once, even if the caller
@@ -212,6 +258,10 @@ impl Group {
         on_outcome: impl FnOnce(Result<Reply, ProposeError>) + Send + 'static,
     ) {
         self.wake_for_proposal().await;
+        if !self.has_lease() {
+            let unsettled = ProposeError::Unsettled { group: self.id };
+            return on_outcome(self.require_leading().and(Err(unsettled)));
+        }
         let group = self.clone();
         let callback = Callback(Box::new(move |result: ClientWriteResult<TypeConfig>| {
             on_outcome(group.outcome(result));
@@ -239,9 +289,21 @@ impl Group {
                 let _ = sender.send(outcome);
             })
             .await;
-            let stopped = ProposeError::Stopped { group: self.id };
-            receiver.await.unwrap_or(Err(stopped))
+            self.wait_outcome(term, receiver).await?
         })
+    }
+
+    /// Waits for the outcome of a proposal of this term.
+    pub(crate) async fn wait_outcome<T>(
+        &self,
+        term: Term,
+        receiver: oneshot::Receiver<T>,
+    ) -> Result<T, ProposeError> {
+        match self.unless_resigned(term, receiver).await {
+            Some(Ok(outcome)) => Ok(outcome),
+            Some(Err(_)) => Err(ProposeError::Stopped { group: self.id }),
+            None => Err(ProposeError::ResultUnknown { group: self.id }),
+        }
     }
 
     fn outcome(&self, result: ClientWriteResult<TypeConfig>) -> Result<Reply, ProposeError> {
@@ -260,13 +322,15 @@ impl Group {
         }
     }
 
-    /// Transfers leadership to another replica and waits until the transfer is complete or the timeout expires.
+    /// Transfers leadership to another replica and waits until the transfer is complete or the timeout expires. The
+    /// timeout is for a fast network. A transfer that fails ends with an election.
     pub(crate) fn transfer_leader(&self, to: NodeId, timeout: Duration) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let Some(term) = self.leading_term() else {
                 return false;
             };
-            self.quiescence.note_handover(term);
+            self.note_handover(term);
+            let timeout = timeout + 4 * self.timing.round_trip(to);
             let moving = async {
                 self.wake_for_proposal().await;
                 self.raft.trigger().transfer_leader(to.get()).await.ok()?;
@@ -279,9 +343,13 @@ impl Group {
 
     /// Handles the announcement of a transfer by the leader. Returns false if the group has stopped.
     pub(crate) async fn follow_transfer(&self, request: TransferLeaderRequest<TypeConfig>) -> bool {
+        // Another replica stands only if the successor fails.
+        self.note_vacated(request.from_leader().leader_id.term);
+        self.postpone_candidacy(self.lease());
+        self.wake();
         // The successor waits for the last entry of the leader. Openraft counts only the entries that were written
         // since the start, so a restarted replica of an idle group would wait in vain for one that it has.
-        let last = self.log.bounds().last.map(from_log_id);
+        let last = self.last_log_id();
         let missing = request
             .last_log_id()
             .filter(|wanted| last.as_ref() < Some(wanted));
@@ -290,44 +358,10 @@ impl Group {
         self.raft.handle_transfer_leader(request).await.is_ok()
     }
 
-    /// Restricts the votes of a replica that is still empty: see [`Exclusion`].
-    pub(crate) fn exclude(&self, excluded_by: RaftLogId) {
-        self.exclusion.begin(excluded_by);
-        self.raft.runtime_config().elect(false);
-    }
-
     /// Waits until the group has stopped on this node.
     pub(crate) async fn stopped(&self) {
-        self.wait_leadership(|_| false).await;
-    }
-
-    /// Stops waiting for a leader whose process has ended. One of the other replicas stands for election
-    /// immediately. The group number determines which one, so that votes do not split and leaders are distributed.
-    /// On that replica, the call returns after the election, so that the caller can limit their number.
-    pub(crate) async fn replace_leader(&self, gone: NodeId) {
-        let (vote, followed) = {
-            let metrics = self.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            (metrics.vote, metrics.current_leader.map(NodeId::new))
-        };
-        if followed != Some(gone) || self.exclusion.holds() {
-            return;
-        }
-        let mut successors = self.voters();
-        successors.retain(|voter| *voter != gone);
-        let rank = self.id.get() as usize % successors.len().max(1);
-        let Some(successor) = successors.get(rank) else {
-            return;
-        };
-        let request = TransferLeaderRequest::new(vote, successor.get(), None);
-        // A refusal means that there is already a newer vote.
-        let _ = self.raft.handle_transfer_leader(request).await;
-        // The other replicas resume when they receive the vote request.
-        if *successor == self.node {
-            self.wake();
-            let elected = self.wait_leadership(|now| now.leader.is_some_and(|node| node != gone));
-            let _ = tokio::time::timeout(ELECTION_USUAL, elected).await;
-        }
+        let mut metrics = self.raft.server_metrics();
+        while metrics.changed().await.is_ok() {}
     }
 
     /// The membership of the last entry that has one, committed or not.
@@ -348,12 +382,38 @@ impl Group {
     }
 
     /// Whether this node and the nodes for which `has` returns true are a majority of the voters.
-    pub(crate) fn is_majority(&self, mut has: impl FnMut(NodeId) -> bool) -> bool {
-        let voters = self.voters();
-        let with = voters
-            .iter()
-            .filter(|voter| **voter == self.node || has(**voter));
-        2 * with.count() > voters.len()
+    pub(crate) fn is_majority(&self, has: impl Fn(NodeId) -> bool) -> bool {
+        self.is_quorum(|voter| voter == self.node || has(voter))
+    }
+
+    /// Whether the nodes for which `has` returns true are a majority of the voters: during a change, of the old and the new ones.
+    pub(crate) fn is_quorum(&self, has: impl Fn(NodeId) -> bool) -> bool {
+        let membership = Arc::clone(
+            &self
+                .raft
+                .server_metrics()
+                .borrow_watched()
+                .membership_config,
+        );
+        let is_majority = |voters: &BTreeSet<u64>| {
+            let present = voters.iter().filter(|voter| has(NodeId::new(**voter)));
+            2 * present.count() > voters.len()
+        };
+        let quorums = membership.get_joint_config();
+        !quorums.is_empty() && quorums.iter().all(is_majority)
+    }
+
+    /// If this node leads and has entries that are not committed: a number that grows whenever the first of them comes closer to
+    /// a majority.
+    pub(crate) fn awaited_position(&self) -> Option<u64> {
+        let metrics = self.raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        let awaited = metrics.local_committed.map_or(0, |id| id.index + 1);
+        if metrics.last_log?.index < awaited {
+            return None;
+        }
+        let matched = metrics.replication.as_ref()?.values().flatten();
+        Some(awaited + matched.map(|id| id.index.min(awaited)).sum::<u64>())
     }
 
     /// The progress of the followers, if this node leads.
@@ -372,7 +432,7 @@ impl Group {
             .heartbeat
             .as_ref()
             .and_then(|heard| *heard.get(&replica.get())?);
-        heard.is_some_and(|at| at.elapsed() < timeout)
+        heard.is_some_and(|at| at.elapsed() < timeout + 2 * self.timing.round_trip(replica))
     }
 
     /// Whether a follower has almost all entries, if this node leads.

@@ -14,16 +14,14 @@
 //! idle group is therefore as safe as any other. Only its timers are stopped: Raft still decides who votes, and for
 //! which candidate.
 //!
-//! This module makes two decisions in place of Raft. First, an idle replica with a reachable leader refuses
-//! pre-votes to other candidates. Normally the lease of the leader is the reason for such a refusal, but this lease
-//! has expired long ago. Second, the leader of an idle group proposes nothing until a majority has renewed that
-//! lease.
+//! An idle replica with a reachable leader vetoes other candidates, although it gets no heartbeats. The leader of an idle group
+//! proposes nothing until a majority has renewed its lease.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use flotilla_types::{NodeId, RaftGroupId, Term};
-use openraft::async_runtime::{Instant as _, WatchReceiver};
+use flotilla_types::{NodeId, RaftGroupId};
+use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -32,8 +30,6 @@ use crate::type_config::{RaftLogId, Vote};
 
 /// If a follower receives no claim for this long, it stops regarding the group as idle and looks for a leader.
 pub(crate) const UNCONFIRMED_MAX: Duration = Duration::from_secs(7);
-/// Timeout for renewing the lease of a leader whose group becomes active again.
-const RENEWAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The claim of a leader that a group is idle: the log ends at this entry, and every replica has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,8 +44,6 @@ pub(crate) struct Quiescence {
     is_quiet: AtomicBool,
     /// Number of commands that were proposed on this node, even if they did not enter the log.
     proposals: AtomicU64,
-    /// The last term in which this node, as the leader, was asked to transfer its leadership.
-    handed_over_in: AtomicU64,
     /// When the last claim of the leader was received. This lock is also held to change whether the replica is
     /// idle.
     confirmed_at: Mutex<Instant>,
@@ -60,16 +54,8 @@ impl Default for Quiescence {
         Self {
             is_quiet: AtomicBool::new(false),
             proposals: AtomicU64::new(0),
-            handed_over_in: AtomicU64::new(0),
             confirmed_at: Mutex::new(Instant::now()),
         }
-    }
-}
-
-impl Quiescence {
-    /// Stops claims for this group in this term.
-    pub(crate) fn note_handover(&self, term: Term) {
-        self.handed_over_in.store(term.get(), Ordering::SeqCst);
     }
 }
 
@@ -86,10 +72,7 @@ impl Group {
     /// Returns the claim that this group is idle, with the followers that must agree. Returns `None` unless this
     /// node leads, no operation is in progress, and the `reachable` nodes include a majority and have all entries.
     pub(crate) fn quiet_claim(&self, reachable: &[NodeId]) -> Option<(QuietClaim, Vec<NodeId>)> {
-        // A leader that transfers its leadership makes no more claims in its term, even if the transfer fails. In
-        // this case the followers must detect it and elect a new leader.
-        let term = self.leading_term()?;
-        if self.quiescence.handed_over_in.load(Ordering::SeqCst) == term.get() {
+        if self.leading_term().is_none() || self.is_handing_over() {
             return None;
         }
         let metrics = self.raft.metrics();
@@ -103,8 +86,8 @@ impl Group {
         }
         let membership = metrics.membership_config.membership();
         let voters: Vec<NodeId> = membership.voter_ids().map(NodeId::new).collect();
-        let is_settled =
-            membership.get_joint_config().len() == 1 && membership.learner_ids().next().is_none();
+        let is_settled = membership.get_joint_config().len() == 1
+            && membership.non_write_voter_ids().next().is_none();
         let others = voters.iter().filter(|voter| **voter != self.node);
         let followers: Vec<NodeId> = others
             .filter(|voter| reachable.contains(voter))
@@ -128,6 +111,7 @@ impl Group {
     /// Makes the replica of the leader idle, unless a command was proposed since the counter had the value
     /// `proposals`.
     pub(crate) fn quiesce_as_leader(&self, proposals: u64) {
+        self.tenure.note_confirmed();
         self.quiesce();
         // A proposer first increments the counter and then checks whether the group is idle. This order guarantees
         // that one of the two tasks detects the other.
@@ -147,6 +131,7 @@ impl Group {
                 && metrics.last_log_index == Some(claim.last.index)
         };
         if agrees {
+            self.election.note_claim();
             self.quiesce();
         }
         agrees
@@ -172,25 +157,29 @@ impl Group {
 
     /// Makes the replica of a leader active again: it sends heartbeats to its followers and may propose again.
     pub(crate) async fn wake_as_leader(&self) {
+        self.expect_confirmation();
         if self.raft.trigger().heartbeat().await.is_err() {
             return;
         }
         self.wake();
-        if self.voters() == [self.node] {
+        if self.is_only_voter() {
             return;
         }
-        let mut metrics = self.raft.metrics();
+        // The rest of the lease is for the proposal.
+        let renewal_time = self.lease() * 2 / 3;
+        let mut metrics = self.raft.data_metrics();
         let renewed = async {
-            loop {
-                let acked = metrics.borrow_watched().last_quorum_acked;
-                let is_fresh = acked.is_some_and(|acked| acked.elapsed() < RENEWAL_TIMEOUT);
-                if is_fresh || metrics.changed().await.is_err() {
+            while self
+                .confirmed_before()
+                .is_none_or(|age| age >= renewal_time)
+            {
+                if metrics.changed().await.is_err() {
                     return;
                 }
             }
         };
         // Without a majority, the proposal is refused as in any other group.
-        let _ = timeout(RENEWAL_TIMEOUT, renewed).await;
+        let _ = timeout(renewal_time, renewed).await;
     }
 
     /// Records that a command is about to be proposed, and makes the group active.

@@ -67,7 +67,7 @@ impl RaftNode {
             );
             let excluded_by = self.leave_metadata(&[]).await;
             self.store_replacement_of_metadata(excluded_by).await?;
-            metadata.group().exclude(excluded_by);
+            metadata.group().exclusion.begin(excluded_by);
             self.credentials.affiliation.set_standing(Standing::Member);
             Ok(())
         })
@@ -149,7 +149,11 @@ impl RaftNode {
             join_all(seeds.iter().map(|address| self.introduce(address))).await;
             for link in self.links.all() {
                 let id = RaftGroupId::METADATA;
-                let asked = link.request_membership_change(FrameKind::Expel, id, RESPONSE_TIMEOUT);
+                let asked = link.request_membership_change(
+                    FrameKind::Expel,
+                    id,
+                    self.extend(RESPONSE_TIMEOUT),
+                );
                 if let Ok(RemovalProgress::Settled(excluded_by)) = asked.await {
                     self.bind(link.control.greeting().and_then(|hello| hello.founding));
                     return excluded_by;

@@ -11,11 +11,11 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::errors::{InitializeError, NotAllowed, RaftError};
 use openraft::metrics::WaitError;
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
+use openraft::raft::AppendEntriesRequest;
 use tokio::time::sleep;
 
 use super::{GroupSpec, OpenGroupError, Opened, RaftNode, recovered};
-use crate::codec::{decode_vote, encode_vote, from_log_id, to_stored};
+use crate::codec::{decode_vote, encode_vote, to_stored};
 use crate::group::{ELECTION_USUAL, Group};
 use crate::log_store::{completion, wait};
 use crate::peer::Standing;
@@ -170,7 +170,7 @@ async fn begin(group: &Group, voters: &BTreeSet<u64>, is_preferred: bool, timeou
         vote = initialise(group, voters).await;
         match vote {
             None => return,
-            Some(vote) if before == Some(vote) && !hears_leader(group).await => {
+            Some(vote) if before == Some(vote) && !hears_leader(group) => {
                 begin_without(vote, group, voters).await;
             }
             // The candidate that received the vote may be about to lead, or may lead without having sent the first
@@ -209,20 +209,15 @@ async fn initialise(group: &Group, voters: &BTreeSet<u64>) -> Option<Vote> {
 async fn begin_without(vote: Vote, group: &Group, voters: &BTreeSet<u64>) {
     // A failed attempt is repeated.
     let response = group.raft.append_entries(first_append(vote, voters)).await;
-    if response.is_ok_and(|response| response.is_success()) {
+    if response.is_ok_and(|response| response.is_ok()) {
         tracing::info!(group = %group.id, "initialized a raft group without its first leader, which is lost");
         // An election is needed immediately, because another node may lead in the term of that candidate.
         let _ = group.raft.trigger().elect(false).await;
     }
 }
 
-/// Whether this replica hears a leader. Checks if the replica would vote for another candidate, which it would not
-/// while it hears one.
-async fn hears_leader(group: &Group) -> bool {
-    let next = Vote::new(group.vote().leader_id.term + 1, group.node.get());
-    let last = group.log.bounds().last.map(from_log_id);
-    let response = group.raft.pre_vote(VoteRequest::new(next, last)).await;
-    response.is_ok_and(|response| !response.vote_granted)
+fn hears_leader(group: &Group) -> bool {
+    group.has_working_leader(|_| true)
 }
 
 /// The first request that a leader with this vote sends.
@@ -248,7 +243,7 @@ async fn leave_lost_term(group: &Group, timeout: Duration) {
     // The replica refuses other candidates for a while after its leader is lost, so several attempts may be
     // necessary.
     while follows && group.vote() == vote && !reaches(group, 1, timeout).await {
-        if !hears_leader(group).await && group.vote() == vote {
+        if !hears_leader(group) && group.vote() == vote {
             let _ = group.raft.trigger().elect(false).await;
         }
     }

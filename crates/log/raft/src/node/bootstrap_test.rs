@@ -41,7 +41,7 @@ async fn assert_lives_without_its_first_leader(node_count: usize, count: usize, 
             if traces == Traces::Beginnings {
                 let voters = begun.replicas.iter().map(|id| id.get()).collect();
                 let begun = raft.append_entries(first_append(vote, &voters)).await;
-                assert!(begun.unwrap().is_success());
+                assert!(begun.unwrap().is_ok());
             }
         }
         partitions.push(partition);
@@ -82,11 +82,11 @@ async fn a_replica_knows_whether_it_hears_a_leader() {
     let mut cluster = Cluster::start_nodes(3).await;
     cluster.append(&batch(0)).await;
     for at in 0..3 {
-        assert!(hears_leader(cluster.partition(at).group()).await);
+        assert!(hears_leader(cluster.partition(at).group()));
     }
     cluster.stop(1).await;
     cluster.stop(2).await;
     let left = cluster.partition(0);
-    let deserted = async { while hears_leader(left.group()).await {} };
+    let deserted = async { while hears_leader(left.group()) {} };
     timeout(TIMEOUT, deserted).await.unwrap();
 }

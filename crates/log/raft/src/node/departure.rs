@@ -69,7 +69,7 @@ impl RaftNode {
     /// The log ID of the committed membership, if this node is not part of it.
     async fn excluded_by(&self, id: RaftGroupId, others: &[NodeId]) -> Option<RaftLogId> {
         match self
-            .ask_others(id, others, FrameKind::Expel, RESPONSE_TIMEOUT)
+            .ask_others(id, others, FrameKind::Expel, self.extend(RESPONSE_TIMEOUT))
             .await
         {
             Some(RemovalProgress::Settled(membership)) => Some(membership),

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flotilla_storage::Row;
 use flotilla_types::RaftGroupId;
+use futures::future::BoxFuture;
 
 use super::{OpenGroupError, RaftNode};
 use crate::codec::{DecodeError, decode_log_id, encode_log_id};
 use crate::log_store::{completion, wait};
 use crate::machine::read_row;
 use crate::replica::Replica;
-use crate::rows::exclusion_key;
+use crate::rows::{DELETION_CLOCK, exclusion_key};
 use crate::type_config::RaftLogId;
 
 impl RaftNode {
@@ -61,6 +62,16 @@ impl RaftNode {
         }
     }
 
+    /// Stores the state of the broker's deletion clock for the next start.
+    pub fn note_deletion_clock(&self, value: Bytes) {
+        let key = DELETION_CLOCK.to_vec();
+        self.note(Row::Put { key, value });
+    }
+
+    pub fn stored_deletion_clock(&self) -> BoxFuture<'_, Result<Option<Bytes>, OpenGroupError>> {
+        Box::pin(self.stored_value(RaftGroupId::METADATA, DELETION_CLOCK.to_vec(), Ok))
+    }
+
     /// Called before a replica is emptied. `by` is the log ID of the membership that no longer contains it. See
     /// [`Exclusion`](crate::group::Exclusion).
     pub(super) async fn store_exclusion(&self, id: RaftGroupId, by: RaftLogId) -> io::Result<()> {
@@ -82,7 +93,6 @@ impl RaftNode {
         if !group.exclusion.holds() || !group.exclusion.end_by(&group.effective_membership()) {
             return;
         }
-        group.raft.runtime_config().elect(true);
         let now = self.groups.get(group.id);
         if !now.is_some_and(|now| Arc::ptr_eq(&now.group().exclusion, &group.exclusion)) {
             // The stored row may belong to a later exclusion of the replica.

@@ -1,4 +1,5 @@
-//! Transfers leadership away from a node whose disk is slow or has no space for records, or whose clock is wrong.
+//! Transfers leadership away from a node whose disk is slow or has no space for records, whose clock is wrong, or that
+//! reaches fewer nodes than the others.
 //!
 //! As a follower, a node with such a disk does not delay writes, because the other replicas are a majority without it. As a
 //! leader it delays them, because it must write entries itself before it can continue, and producers wait for space
@@ -14,20 +15,26 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 
 use super::RaftNode;
-use super::peers::{HANDOVERS_MAX, most_advanced};
+use super::peers::most_advanced;
 use crate::disk_strain::strained_for;
 use crate::group::Group;
 
 /// If the disk has been slow or full for this long, the node transfers its leaderships.
 const HANDOVER_DUE: Duration = Duration::from_secs(2);
+/// Number of transfers at the same time. With thousands, the votes would arrive too late.
+const HANDOVERS_MAX: usize = 64;
 /// Timeout for a leadership transfer.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl RaftNode {
-    /// The peers that respond and whose disks are fast enough.
+    /// The peers that respond quickly, and have not reported that others should lead instead.
     pub fn able_peers(&self) -> Vec<NodeId> {
         let timeout = self.config.silence_timeout();
-        self.peers_where(|link| link.is_responding(timeout) && !link.has_strained_disk())
+        self.peers_where(|link| {
+            link.is_responding(timeout)
+                && self.timing.round_trip(link.peer) < timeout / 2
+                && !link.has_strained_disk()
+        })
     }
 
     /// Transfers the leaderships of this node if its disk has been slow or full for a while.
@@ -58,6 +65,20 @@ impl RaftNode {
             tracing::warn!(
                 handed_over,
                 "the clock of this node is wrong: transferred partition leaderships to other nodes"
+            );
+        }
+    }
+
+    /// Transfers the leaderships of this node while the other nodes reach a node that it does not reach. See `BrokenLinks`.
+    pub(super) async fn check_reach(&self) {
+        if !self.links.reports.is_worse_off() {
+            return;
+        }
+        let handed_over = self.transfer_to_healthy_peers().await;
+        if handed_over > 0 {
+            tracing::warn!(
+                handed_over,
+                "other nodes reach more of the cluster than this one: transferred partition leaderships to them"
             );
         }
     }

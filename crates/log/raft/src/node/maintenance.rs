@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::RaftNode;
+use super::probes::BrokenLinks;
 use crate::replica::Replica;
 
 /// Timeout for purging the log of one group.
@@ -20,9 +21,14 @@ impl RaftNode {
     pub(super) fn start_maintenance(self: &Arc<Self>) {
         self.repeat(|node| async move { node.watch_disk().await });
         self.repeat(|node| async move { node.maintain_groups().await });
+        let mut broken_links = BrokenLinks::default();
+        self.repeat(move |node| {
+            broken_links.check(&node);
+            async move { node.check_reach().await }
+        });
     }
 
-    fn repeat<F>(self: &Arc<Self>, chore: impl Fn(Arc<Self>) -> F + Send + 'static)
+    fn repeat<F>(self: &Arc<Self>, mut chore: impl FnMut(Arc<Self>) -> F + Send + 'static)
     where
         F: Future<Output = ()> + Send,
     {

@@ -3,23 +3,28 @@
 mod admission;
 mod allowance;
 mod bootstrap;
+mod campaign;
 mod departure;
 mod exclusion_rows;
 mod handover;
 mod identity;
 mod maintenance;
+mod pauses;
 mod peers;
+mod pings;
+mod probes;
+mod progress_watch;
 mod quiesce;
 mod rebuild;
 mod recent_writes;
 mod replacement;
 mod replication;
-mod silence;
+mod timer;
 mod timers;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use flotilla_state::metadata::FormatLevel;
@@ -41,7 +46,7 @@ pub use self::replication::{LedGroup, ReplicaState};
 use crate::archive::Archive;
 use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};
-use crate::group::{Activated, Activity, Exclusion, Group, GroupParts};
+use crate::group::{Activated, Election, Exclusion, Group, GroupParts, Tenure, Timing};
 use crate::log_store::{GroupCommit, LogStore, Pace};
 use crate::machine::{CoordinatorCell, Machine, PartitionCell, Raft, StateMachine};
 use crate::partition::Partition;
@@ -102,8 +107,10 @@ enum Bootstrap {
 
 /// The Raft groups of one node.
 pub struct RaftNode {
+    this: Weak<Self>,
     node: NodeId,
     config: RaftConfig,
+    timing: Arc<Timing>,
     storage: Storage,
     groups: Arc<GroupTable>,
     activated: Arc<Activated>,
@@ -147,7 +154,9 @@ impl RaftNode {
             identity.lineage,
         ));
         let (failure, _) = watch::channel(None);
-        let node = Arc::new(Self {
+        let node = Arc::new_cyclic(|this| Self {
+            this: this.clone(),
+            timing: Arc::new(Timing::new(config.clone())),
             node: identity.node,
             group_commit: Arc::default(),
             archive: OnceLock::new(),
@@ -176,8 +185,6 @@ impl RaftNode {
         node.start_timers();
         node.follow_announcements();
         node.start_quiescing();
-        let replacing = silence::replace_silent_leaders(Arc::downgrade(&node), node.config.clone());
-        node.tasks.lock().spawn(replacing);
         node.start_maintenance();
         node
     }
@@ -375,11 +382,7 @@ impl RaftNode {
     ) -> Result<Group, OpenGroupError> {
         let id = log.id();
         let excluded_by = self.stored_exclusion(id).await?;
-        let config = openraft::Config {
-            enable_elect: excluded_by.is_none(),
-            enable_tick: id == RaftGroupId::METADATA,
-            ..self.config.to_openraft(&format!("raft group {id}"))?
-        };
+        let config = self.config.to_openraft(&format!("raft group {id}"))?;
         let network = NetworkFactory::new(
             id,
             self.links.clone(),
@@ -410,7 +413,10 @@ impl RaftNode {
             log,
             append_times,
             quiescence: Arc::default(),
-            activity: Activity::new(self.activated.clone()),
+            activated: self.activated.clone(),
+            timing: self.timing.clone(),
+            election: Election::new(),
+            tenure: Tenure::default(),
             leaving: Arc::default(),
             exclusion: Arc::new(Exclusion::new(excluded_by)),
         };

@@ -1,30 +1,30 @@
 //! The other nodes: their addresses, their availability, and the groups that they lead.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_protocol::MissingMajority;
 use flotilla_storage::Row;
 use flotilla_types::{Incarnation, NodeId, RaftGroupId};
-use futures::StreamExt;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::timeout;
 use tonic::transport::Channel;
 
+use super::pings::{self, keep_pinging, on_silent};
+use super::probes::keep_probing;
 use super::{OpenGroupError, RaftNode, quiesce};
 use crate::blocking::blocking;
-use crate::config::RaftConfig;
 use crate::group::{Group, Leadership, UNCONFIRMED_MAX};
-use crate::peer::{Absences, Attendance, Clocks, ConnectError, LinkState, PeerLink, WallClock};
-use crate::replica::{GroupTable, Replica};
+use crate::peer::{Absences, ConnectError, LinkState, PeerLink, WallClock};
+use crate::replica::GroupTable;
 use crate::rows::{address_key, all_address_keys, position_of};
 
-/// Number of groups whose leader is replaced at the same time. With thousands, the votes would arrive too late.
-pub(super) const HANDOVERS_MAX: usize = 64;
+/// Timeout for opening a connection for forwarded requests.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// More nodes than any cluster has.
 const STORED_PEERS_MAX: usize = 10_000;
@@ -155,12 +155,11 @@ impl RaftNode {
         tasks.spawn(watch_state(link.peer, state, self.groups.clone(), absences));
         tasks.spawn(keep_pinging(
             Arc::downgrade(link),
+            self.links.clone(),
             self.groups.clone(),
-            self.links.clocks.clone(),
-            self.links.absences.clone(),
-            Attendance::new(link.peer, self.config.leadership_doubt()),
-            self.config.clone(),
+            self.timing.clone(),
         ));
+        tasks.spawn(keep_probing(self.this.clone(), Arc::downgrade(link)));
     }
 
     /// Opens a separate connection to a peer, for forwarded requests. A peer of another cluster gets none.
@@ -170,8 +169,14 @@ impl RaftNode {
             if link.control.refusal().is_some() {
                 return None;
             }
-            link.connect().await.ok()
+            let connecting = timeout(self.extend(CONNECT_TIMEOUT), link.connect());
+            connecting.await.ok()?.ok()
         })
+    }
+
+    /// Extends a timeout that suits a fast network by some round trips to the slowest peer that responds.
+    pub fn extend(&self, timeout: Duration) -> Duration {
+        self.timing.extend(timeout)
     }
 
     /// Opens a connection to any node with this peer address.
@@ -211,7 +216,7 @@ impl RaftNode {
 
     /// Waits until a peer that has responded to pings has been silent for so long that its leaderships are replaced.
     pub fn until_silent(&self, peer: NodeId) -> BoxFuture<'_, ()> {
-        Box::pin(super::silence::until_silent(self, peer))
+        Box::pin(pings::until_silent(self, peer))
     }
 
     /// The groups that this node leads, with the state of their replicas on the other nodes.
@@ -258,9 +263,8 @@ impl RaftNode {
         let absent = self.absent_from(id);
         let missing = voters.iter().filter(|voter| absent.contains(voter));
         let missing = MissingMajority::of(missing.copied())?;
-        let doubt = self.config.leadership_doubt();
         let is_lost = 2 * missing.nodes.len() >= voters.len()
-            && !group.is_some_and(|group| group.is_confirmed_leader(doubt));
+            && !group.is_some_and(|group| group.leading_term().is_some() && group.has_lease());
         is_lost.then_some(missing)
     }
 
@@ -298,22 +302,28 @@ impl RaftNode {
         let replica = self.groups.get(group)?;
         let group = replica.group();
         let mut leadership = group.leadership();
-        leadership.leader = leadership.leader.filter(|leader| {
-            // The followers of an idle group receive no requests. The pings to their nodes are used instead.
-            if *leader == self.node && !group.is_quiet() {
-                return group.is_confirmed_leader(self.config.leadership_doubt());
-            }
-            let mut heard = if *leader == self.node {
-                self.responsive_peers()
-            } else {
-                self.connected_peers()
-            };
-            let absent = self.absent_from(group.id);
-            heard.retain(|peer| !absent.contains(peer));
-            let hears_leader = *leader == self.node || heard.contains(leader);
-            hears_leader && group.is_majority(|voter| heard.contains(&voter))
-        });
+        leadership
+            .leader
+            .take_if(|leader| !self.is_confirmed(group, *leader));
         Some(leadership)
+    }
+
+    fn is_confirmed(&self, group: &Group, leader: NodeId) -> bool {
+        let absent = self.absent_from(group.id);
+        let is_majority = |peers: &[NodeId]| {
+            group.is_majority(|voter| peers.contains(&voter) && !absent.contains(&voter))
+        };
+        if leader == self.node {
+            // The followers of an idle group receive no requests. The pings to their nodes are used instead.
+            let is_answered = group.is_quiet() || group.is_confirmed_leader();
+            return is_answered && is_majority(&self.responsive_peers());
+        }
+        // A leader without a majority stops its heartbeats. Only those of the metadata group are never late otherwise.
+        let is_heard = group.id != RaftGroupId::METADATA
+            || group.election.heard_at().elapsed() < 2 * group.lease();
+        let connected = self.connected_peers();
+        let is_connected = connected.contains(&leader) && !absent.contains(&leader);
+        is_heard && is_connected && is_majority(&connected)
     }
 }
 
@@ -345,7 +355,7 @@ async fn watch_state(
             }
             LinkState::Gone if was_up => {
                 was_up = false;
-                on_gone(peer, &groups).await;
+                on_gone(peer, &groups);
             }
             LinkState::Down | LinkState::Gone => {}
         }
@@ -376,59 +386,15 @@ async fn on_connected(peer: NodeId, groups: &GroupTable) {
     quiesce::wake_leaders(led).await;
 }
 
-/// Called when the process of a peer has ended. Its followers need not wait for the election timeout. Groups with
-/// waiting requests come first.
-async fn on_gone(peer: NodeId, groups: &GroupTable) {
+/// Called when the process of a peer has ended. Its followers need not wait for its leases to end.
+fn on_gone(peer: NodeId, groups: &GroupTable) {
     tracing::info!(%peer, "the process of a node has ended; electing new leaders for its partitions");
-    let (quiet, busy): (Vec<_>, Vec<_>) = groups
-        .all()
-        .into_iter()
-        .partition(|replica| replica.group().is_quiet());
-    let replacing = |replica: Replica| async move { replica.group().replace_leader(peer).await };
-    futures::stream::iter(busy.into_iter().chain(quiet))
-        .for_each_concurrent(HANDOVERS_MAX, replacing)
-        .await;
-}
-
-/// Called when a peer does not respond. It may have lost its leaderships, so its idle groups check this themselves.
-fn on_silent(peer: NodeId, groups: &GroupTable) {
     for replica in groups.all() {
         let group = replica.group();
-        if group.is_quiet() && group.leadership().leader == Some(peer) {
-            group.wake();
-        }
-    }
-}
-
-/// Runs until the connection is closed.
-async fn keep_pinging(
-    link: Weak<PeerLink>,
-    groups: Arc<GroupTable>,
-    clocks: Arc<Clocks>,
-    absences: Arc<Absences>,
-    mut attendance: Attendance,
-    config: RaftConfig,
-) {
-    let mut pings = interval(config.ping_interval());
-    pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut responded_at = None;
-    loop {
-        pings.tick().await;
-        let Some(link) = link.upgrade() else { return };
-        let timeout = attendance.ping_timeout(config.silence_timeout());
-        let pinged = link.ping(clocks.ping(), timeout).await;
-        attendance.note_ping(pinged.as_ref().ok().copied(), &absences);
-        match pinged {
-            Ok(_) => responded_at = Some(Instant::now()),
-            // A lost connection may be restored quickly.
-            Err(error)
-                if responded_at.is_some_and(|at| at.elapsed() >= config.silence_timeout()) =>
-            {
-                responded_at = None;
-                tracing::debug!(peer = %link.peer, %error, "a node does not respond to pings");
-                on_silent(link.peer, &groups);
-            }
-            Err(_) => {}
+        let leadership = group.leadership();
+        if leadership.leader == Some(peer) {
+            group.note_vacated(leadership.epoch.get());
+            group.check_timers_now();
         }
     }
 }

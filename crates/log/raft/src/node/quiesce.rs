@@ -94,7 +94,10 @@ impl Watch {
                 self.idle_since.remove(&group.id);
                 if group.is_quiet() {
                     if group.leading_term().is_some() {
-                        waking.push(group.clone());
+                        // Without a majority, heartbeats change nothing. The pings show that the leader is not confirmed.
+                        if group.is_majority(|voter| reachable.contains(&voter)) {
+                            waking.push(group.clone());
+                        }
                     } else if group.unconfirmed_for() > UNCONFIRMED_MAX {
                         group.wake();
                     }
@@ -182,7 +185,10 @@ async fn send_claims(node: &RaftNode, peer: NodeId, claims: &[QuietClaim]) -> Ob
         return objections;
     };
     for claims in claims.chunks(CLAIMS_PER_MESSAGE) {
-        match link.claim_quiet(claims, RESPONSE_TIMEOUT).await {
+        match link
+            .claim_quiet(claims, node.extend(RESPONSE_TIMEOUT))
+            .await
+        {
             Ok(groups) => objections.refused.extend(groups),
             Err(error) => {
                 tracing::debug!(%peer, %error, "a node did not respond to the claims about idle groups");

@@ -296,7 +296,7 @@ impl RaftNode {
         let mut replicas = spec.replicas.clone();
         let known = self.known_peers().into_iter();
         replicas.extend(known.filter(|peer| !spec.replicas.contains(peer)));
-        self.ask_others(spec.id, &replicas, kind, RESPONSE_TIMEOUT)
+        self.ask_others(spec.id, &replicas, kind, self.extend(RESPONSE_TIMEOUT))
             .await
     }
 

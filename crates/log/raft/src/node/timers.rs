@@ -1,34 +1,34 @@
-//! The heartbeats and election timers of all active groups of a node, except the metadata group.
+//! The heartbeats and elections of all active groups of a node.
 //!
 //! With a timer for each group, a few thousand active groups use all processor time. Votes then arrive after their
 //! timeout, every election is repeated, and no group becomes idle again. Therefore one task works in rounds, and starts
 //! only as much as the node and its peers can finish:
 //!
 //! - It sends a limited number of heartbeats in each round. Leaders with new proposals are exempt from the limit.
-//! - It gives a limited number of replicas a *turn*, during which their election timer runs. A replica gets in line
-//!   when it has not heard a leader for a while and a majority of its group responds.
+//! - It runs a limited number of campaigns at a time. A replica gets in line when it has lost its leader.
 //!
-//! A turn is only a permission. Raft decides whether the timeout has expired, and who wins.
+//! The metadata group is exempt from both limits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
-use flotilla_types::{NodeId, RaftGroupId};
-use tokio::time::{Instant, sleep_until};
+use flotilla_types::RaftGroupId;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::RaftNode;
 use super::allowance::Allowance;
+use super::campaign::{self, CampaignOutcome};
+use super::pauses::Pauses;
+use super::timer::{Need, Round, Timer};
 use crate::config::RaftConfig;
-use crate::group::{Activated, Group, UNCONFIRMED_MAX};
+use crate::group::{Activated, scatter};
 
 const ROUNDS_PER_HEARTBEAT: u32 = 5;
-/// A turn is mostly spent waiting, so there are more turns at a time than heartbeats in a round.
-const TURNS_PER_HEARTBEAT: usize = 2;
-/// With more active groups than this, the heartbeats of a running leader may be late.
-const PUNCTUAL_GROUPS_MAX: usize = 100;
-/// For each further active group, a follower waits this much longer for a leader whose node responds.
-const GRACE_PER_GROUP: Duration = Duration::from_millis(10);
+/// A campaign is mostly spent waiting, so there are more campaigns at a time than heartbeats in a round.
+const CAMPAIGNS_PER_HEARTBEAT: usize = 2;
+/// An urgent round waits for this fraction of the usual time, so that it serves many groups.
+const URGENT_DIVISOR: u32 = 15;
 
 impl RaftNode {
     pub(super) fn start_timers(self: &Arc<Self>) {
@@ -36,6 +36,7 @@ impl RaftNode {
             config: self.config.clone(),
             active: BTreeMap::new(),
             allowance: Allowance::default(),
+            campaigns: JoinSet::new(),
         };
         let running = timers.run(Arc::downgrade(self), self.activated.clone());
         self.tasks.lock().spawn(running);
@@ -46,90 +47,66 @@ struct Timers {
     config: RaftConfig,
     active: BTreeMap<RaftGroupId, Timer>,
     allowance: Allowance,
-}
-
-/// The timer of one active replica.
-struct Timer {
-    need: Need,
-    /// When `need` is determined again.
-    check_at: Instant,
-    /// When the replica last sent a heartbeat or got a turn.
-    served_at: Option<Instant>,
-    /// The number of proposals at the last check.
-    proposals: u64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Need {
-    Nothing,
-    Heartbeat,
-    /// Groups that were in use come first.
-    Turn {
-        was_idle: bool,
-    },
-    HasTurn {
-        until: Instant,
-    },
-}
-
-/// What the checks of one round share.
-struct Round<'a> {
-    config: &'a RaftConfig,
-    now: Instant,
-    responsive: Vec<NodeId>,
-    /// The peers that have not missed a ping.
-    running: Vec<NodeId>,
-    /// How much longer than usual a follower waits for a leader whose node responds.
-    grace: Duration,
+    /// They end with the timers.
+    campaigns: JoinSet<(RaftGroupId, CampaignOutcome)>,
 }
 
 impl Timers {
     /// Runs until the node is dropped.
     async fn run(mut self, node: Weak<RaftNode>, activated: Arc<Activated>) {
         let period = self.config.ping_interval() / ROUNDS_PER_HEARTBEAT;
+        let mut pauses = Pauses::new();
         let mut is_late = false;
         loop {
-            if self.active.is_empty() {
-                self.allowance = Allowance::default();
-                activated.wait().await;
-            }
-            for id in activated.take() {
-                self.active.entry(id).or_insert_with(Timer::new);
-            }
             let Some(node) = node.upgrade() else { return };
+            for id in activated.take() {
+                self.active.entry(id).or_insert_with(Timer::new).check_at = Instant::now();
+            }
+            self.end_campaigns();
             self.check_groups(&node);
-            let has_backlog = self.send_heartbeats(&node) | self.give_turns(&node);
+            let has_backlog = self.send_heartbeats(&node) | self.start_campaigns(&node);
             let is_overloaded = is_late || self.has_slow_peer(&node);
             self.allowance.adapt(is_overloaded, has_backlog);
             drop(node);
-            let next = Instant::now() + period;
-            sleep_until(next).await;
+            let mut next = Instant::now() + period;
+            if !has_backlog && self.campaigns.is_empty() {
+                let due = self.active.values().map(|timer| timer.check_at).min();
+                next =
+                    next.max(due.unwrap_or_else(|| Instant::now() + self.config.ping_interval()));
+            }
+            tokio::select! {
+                biased;
+                () = sleep_until(next) => {}
+                () = activated.wait_urgent() => sleep(period / URGENT_DIVISOR).await,
+            }
+            pauses.note_delay(next.elapsed());
             is_late = next.elapsed() > period / 2;
         }
     }
 
+    fn end_campaigns(&mut self) {
+        while let Some(ended) = self.campaigns.try_join_next() {
+            if let Ok((id, outcome)) = ended
+                && let Some(timer) = self.active.get_mut(&id)
+            {
+                timer.end_campaign(outcome, &self.config);
+            }
+        }
+    }
+
     fn check_groups(&mut self, node: &RaftNode) {
-        let surplus = self.active.len().saturating_sub(PUNCTUAL_GROUPS_MAX);
-        let round = Round {
-            config: &self.config,
-            now: Instant::now(),
-            responsive: node.responsive_peers(),
-            running: node.peers_where(|link| link.is_responding(self.config.silence_timeout())),
-            grace: GRACE_PER_GROUP * surplus as u32,
-        };
+        let round = Round::new(node, self.active.len());
         self.active.retain(|id, timer| {
-            if round.now < timer.check_at {
+            if round.now < timer.check_at || timer.need == Need::Campaigning {
                 return true;
             }
             let Some(replica) = node.groups.get(*id) else {
                 return false;
             };
-            let group = replica.group();
-            let is_active = !group.is_quiet();
+            let is_active = !replica.group().is_quiet();
             if is_active {
-                timer.check(group, &round);
+                timer.check(replica.group(), &round);
             }
-            group.set_ticking(is_active && matches!(timer.need, Need::HasTurn { .. }));
             is_active
         });
     }
@@ -141,126 +118,56 @@ impl Timers {
             .filter(|(_, timer)| timer.need == Need::Heartbeat)
             .collect();
         let has_backlog = keep_first(&mut due, self.allowance.get(), |(_, timer)| timer.served_at);
-        let now = Instant::now();
         for (id, timer) in due {
             if let Some(replica) = node.groups.get(*id) {
-                timer.send_heartbeat(replica.group(), now, &self.config);
+                timer.send_heartbeat(replica.group());
             }
         }
         has_backlog
     }
 
     /// Returns whether some replicas must wait.
-    fn give_turns(&mut self, node: &RaftNode) -> bool {
-        let mut free = TURNS_PER_HEARTBEAT * self.allowance.get();
+    fn start_campaigns(&mut self, node: &RaftNode) -> bool {
+        let allowed = CAMPAIGNS_PER_HEARTBEAT * self.allowance.get();
+        let mut free = allowed.saturating_sub(self.campaigns.len());
         let mut waiting = Vec::new();
         for (id, timer) in &mut self.active {
-            match timer.need {
-                Need::Turn { was_idle } => {
-                    waiting.push((
-                        (timer.served_at, was_idle, scatter(*id, node.node)),
-                        *id,
-                        timer,
-                    ));
-                }
-                Need::HasTurn { .. } => free = free.saturating_sub(1),
-                Need::Nothing | Need::Heartbeat => {}
+            if let Need::Campaign { was_idle } = timer.need {
+                let is_metadata = *id == RaftGroupId::METADATA;
+                free += usize::from(is_metadata);
+                let turn = (timer.served_at, was_idle, scatter(*id, node.node));
+                waiting.push(((!is_metadata, turn), *id, timer));
             }
         }
         let has_backlog = keep_first(&mut waiting, free, |(rank, ..)| *rank);
-        let now = Instant::now();
+        if waiting.is_empty() {
+            return has_backlog;
+        }
+        let round = Round::new(node, 0);
         for (_, id, timer) in waiting {
-            // Long enough for a lease and an election timeout.
-            let until = now + self.config.leadership_doubt();
-            (timer.need, timer.served_at) = (Need::HasTurn { until }, Some(now));
-            timer.check_at = now;
-            if let Some(replica) = node.groups.get(id) {
-                replica.group().set_ticking(true);
+            let Some(replica) = node.groups.get(id) else {
+                continue;
+            };
+            let group = replica.group().clone();
+            // The group may have found a leader since its last check.
+            if group.is_quiet() || group.has_working_leader(|peer| round.is_running(peer)) {
+                timer.need = Need::Nothing;
+                continue;
             }
+            let campaign = campaign::run(group, node.links.clone(), timer.begin_campaign());
+            self.campaigns.spawn(async move { (id, campaign.await) });
         }
         has_backlog
     }
 
     /// Whether a peer responds to pings, but late.
     fn has_slow_peer(&self, node: &RaftNode) -> bool {
-        let (usual, longest) = (
-            2 * self.config.ping_interval(),
-            self.config.silence_timeout(),
-        );
+        let usual = 2 * self.config.ping_interval();
+        let longest = self.config.silence_timeout();
         let slow =
             node.peers_where(|link| link.is_responding(longest) && !link.is_responding(usual));
         !slow.is_empty()
     }
-}
-
-impl Timer {
-    fn new() -> Self {
-        Self {
-            need: Need::Nothing,
-            check_at: Instant::now(),
-            served_at: None,
-            proposals: 0,
-        }
-    }
-
-    fn check(&mut self, group: &Group, round: &Round<'_>) {
-        self.check_at = round.now + round.config.ping_interval();
-        if group.leading_term().is_some() {
-            self.need = Need::Heartbeat;
-            // A leader refuses proposals when its lease has expired.
-            if std::mem::replace(&mut self.proposals, group.proposals()) != self.proposals {
-                self.send_heartbeat(group, round.now, round.config);
-            }
-            return;
-        }
-        let heard_at = group.activity.heard_at();
-        self.need = match (election_due(group, round), self.need) {
-            (None, _) => Need::Nothing,
-            (Some(due), _) if due > round.now => {
-                self.check_at = self.check_at.min(due);
-                Need::Nothing
-            }
-            (Some(_), Need::HasTurn { until }) if round.now < until => {
-                self.check_at = round.now;
-                Need::HasTurn { until }
-            }
-            (Some(_), _) => Need::Turn {
-                was_idle: heard_at + UNCONFIRMED_MAX < round.now,
-            },
-        };
-    }
-
-    fn send_heartbeat(&mut self, group: &Group, now: Instant, config: &RaftConfig) {
-        group.send_heartbeat();
-        (self.need, self.served_at) = (Need::Nothing, Some(now));
-        self.check_at = now + config.ping_interval();
-    }
-}
-
-/// When a replica that does not lead needs a turn. Normally, this is before its election timeout expires. `None` if it
-/// cannot win.
-fn election_due(group: &Group, round: &Round<'_>) -> Option<Instant> {
-    let heard_at = group.activity.heard_at();
-    let lease = Duration::from_millis(round.config.election_max_ms);
-    let silence = match group.leadership().leader {
-        Some(leader) if round.running.contains(&leader) => lease + round.grace,
-        Some(_) => lease,
-        None => Duration::from_millis(round.config.election_min_ms) * 2 / 3,
-    };
-    if group.voters() == [group.node] {
-        return Some(heard_at.min(round.now));
-    }
-    // A replica whose removal is not committed may still be needed as a candidate, so it need not be among the voters.
-    let has_majority = |voters: &BTreeSet<u64>| {
-        let ids = voters.iter().map(|id| NodeId::new(*id));
-        let present = ids.filter(|id| *id == group.node || round.responsive.contains(id));
-        2 * present.count() > voters.len()
-    };
-    let membership = group.effective_membership();
-    let quorums = membership.get_joint_config();
-    let can_win =
-        !group.exclusion.holds() && !quorums.is_empty() && quorums.iter().all(has_majority);
-    can_win.then_some(heard_at + silence)
 }
 
 /// Keeps the `count` items with the least keys. Returns whether there were more.
@@ -271,11 +178,4 @@ fn keep_first<T, K: Ord>(items: &mut Vec<T>, count: usize, key: impl FnMut(&T) -
         items.truncate(count);
     }
     has_more
-}
-
-/// An order of the groups that differs from node to node, so that two replicas rarely stand at the same time.
-fn scatter(group: RaftGroupId, node: NodeId) -> u64 {
-    const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
-    let sum = u64::from(group.get()).wrapping_add(node.get());
-    sum.wrapping_mul(GOLDEN_RATIO)
 }

@@ -85,7 +85,7 @@ impl Partition {
                     outcomes.push(receiver);
                 }
                 // After a batch that has failed, no later one fits. So the end of the partition shows all outcomes.
-                join_all(outcomes).await;
+                group.unless_resigned(term, join_all(outcomes)).await;
                 if end() < from {
                     return Err(ProposeError::Unsettled { group: group.id }.into());
                 }

@@ -129,7 +129,7 @@ impl Partition {
 
     /// Waits until the replica is closed on this node.
     pub async fn wait_stopped(&self) {
-        self.group.wait_leadership(|_| false).await;
+        self.group.stopped().await;
     }
 
     /// The offset of the first retained record: it is not below the log start offset, and was appended at `oldest`
@@ -321,7 +321,9 @@ impl Partition {
             return Ok(term);
         }
         order.term = None;
-        self.appender.ledger.wait_empty().await;
+        let emptied = self.appender.ledger.wait_empty();
+        self.group.unless_resigned(term, emptied).await;
+        self.group.require_leading()?;
         self.require_unbroken_chain()?;
         self.wait_applied_in(term).await?;
         let mut ledger = self.appender.ledger.entries.lock();
@@ -362,12 +364,10 @@ impl Partition {
             group: self.group.id,
         });
         let applied = published.wait_for(|now| now.applied_term >= Some(term));
-        let deposed = self.group.wait_leadership(|leadership| {
-            leadership.epoch != term.to_leader_epoch() || leadership.leader != Some(self.group.node)
-        });
+        let deposed = self.group.wait_deposed(term);
         tokio::select! {
             result = applied => result.map(drop).map_err(|_| unsettled),
-            _ = deposed => Err(unsettled),
+            () = deposed => Err(unsettled),
         }
     }
 
@@ -375,12 +375,10 @@ impl Partition {
     pub(crate) async fn wait_past(&self, high_watermark: Offset, term: Term) {
         let mut published = self.cell.watch();
         let moved = published.wait_for(|now| now.high_watermark > high_watermark);
-        let deposed = self
-            .group
-            .wait_leadership(|leadership| leadership.epoch != term.to_leader_epoch());
+        let deposed = self.group.wait_deposed(term);
         tokio::select! {
             _ = moved => {}
-            _ = deposed => {}
+            () = deposed => {}
             () = self.appender.ledger.wait_empty() => {}
         }
     }
@@ -436,7 +434,7 @@ impl Partition {
                 term,
             }));
         }
-        Ticket(Accepted::Proposed(receiver, self.group.id))
+        Ticket(Accepted::Proposed(receiver, self.group.clone(), term))
     }
 
     pub(crate) async fn propose_command(

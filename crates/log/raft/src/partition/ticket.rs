@@ -2,11 +2,11 @@
 
 use flotilla_batch::BatchProducer;
 use flotilla_state::partition::{Admission, KnownRecord, Outcome, PendingBatches};
-use flotilla_types::{Offset, RaftGroupId, Term};
+use flotilla_types::{Offset, Term};
 use tokio::sync::oneshot;
 
 use super::{AppendError, Partition};
-use crate::group::ProposeError;
+use crate::group::{Group, ProposeError};
 use crate::type_config::Reply;
 
 /// The position of an appended batch.
@@ -34,7 +34,8 @@ pub(crate) enum Accepted {
     Settled(Appended),
     Proposed(
         oneshot::Receiver<Result<Appended, AppendError>>,
-        RaftGroupId,
+        Group,
+        Term,
     ),
     /// An earlier attempt of the same batch is in progress.
     Following {
@@ -92,10 +93,7 @@ impl Ticket {
     pub async fn wait(self) -> Result<Appended, AppendError> {
         match self.0 {
             Accepted::Settled(appended) => Ok(appended),
-            Accepted::Proposed(receiver, group) => {
-                let stopped = AppendError::Propose(ProposeError::Stopped { group });
-                receiver.await.unwrap_or(Err(stopped))
-            }
+            Accepted::Proposed(receiver, group, term) => group.wait_outcome(term, receiver).await?,
             Accepted::Following {
                 partition,
                 producer,

@@ -25,7 +25,6 @@ pub(crate) struct PeerSet(watch::Sender<BTreeSet<NodeId>>);
 
 /// Evaluates the pings to one peer.
 pub(crate) struct Attendance {
-    peer: NodeId,
     failed: Streak,
     useless: Streak,
 }
@@ -63,34 +62,25 @@ impl PeerSet {
 }
 
 impl Attendance {
-    pub(crate) fn new(peer: NodeId, election_time: Duration) -> Self {
+    pub(crate) fn new(election_time: Duration) -> Self {
         let streak = || Streak {
             timeout: TIMEOUT.max(election_time),
             has_succeeded: false,
             since: None,
         };
         Self {
-            peer,
             failed: streak(),
             useless: streak(),
         }
     }
 
-    /// The timeout of the next ping. It is longer after a failure, so that a peer that is only overloaded does not count as absent.
-    pub(crate) fn ping_timeout(&self, usual: Duration) -> Duration {
-        match self.failed.since {
-            Some(_) => usual.max(self.failed.timeout),
-            None => usual,
-        }
-    }
-
-    /// `has_metadata` is `None` if the ping has no response.
-    pub(crate) fn note_ping(&mut self, has_metadata: Option<bool>, absences: &Absences) {
+    /// `has_metadata` is `None` while the peer is silent.
+    pub(crate) fn note(&mut self, peer: NodeId, has_metadata: Option<bool>, absences: &Absences) {
         let now = Instant::now();
         let is_unresponsive = self.failed.note(has_metadata.is_some(), now);
         let is_absent = self.useless.note(has_metadata == Some(true), now);
-        absences.unresponsive.set(self.peer, is_unresponsive);
-        absences.absent.set(self.peer, is_absent);
+        absences.unresponsive.set(peer, is_unresponsive);
+        absences.absent.set(peer, is_absent);
     }
 }
 

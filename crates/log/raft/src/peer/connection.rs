@@ -23,7 +23,7 @@ use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 use super::connector::{Connector, Destination};
 use super::frame::{Frame, FrameKind, OutgoingFrame};
 use super::hello::Credentials;
-use super::opening::{CONNECT_TIMEOUT, OpenError, open};
+use super::opening::{OpenError, connect_timeout, open};
 use super::outage::{self, Outage};
 use super::queue::{self, FrameQueue, FrameSender, has_priority};
 use super::trust;
@@ -50,8 +50,8 @@ pub(crate) enum ConnectionKind {
     Control,
     /// For log entries. They are large and must not delay the control connection.
     Data,
-    /// For one snapshot.
-    Snapshot,
+    /// For one snapshot, or for probes.
+    Separate,
 }
 
 /// The state of the connection to a peer.
@@ -168,6 +168,11 @@ impl PeerConnection {
     pub(crate) async fn wait_up(&self) {
         // This cannot fail: the sender is a field of this connection.
         let _ = self.state().wait_for(|now| *now == LinkState::Up).await;
+    }
+
+    pub(crate) async fn ping(&self, body: Bytes) -> Result<PendingResponse, ConnectionError> {
+        self.send(FrameKind::Ping, RaftGroupId::METADATA, 0, body)
+            .await
     }
 
     /// Queues a request. Waits only for capacity in the queue.
@@ -295,7 +300,7 @@ async fn run(mut dialer: Dialer, mut queued: FrameQueue, shared: Arc<Shared>) {
         };
         let opening = open(&*dialer.connector, &dialer.credentials, to);
         let opened = tokio::select! {
-            opened = tokio::time::timeout(CONNECT_TIMEOUT, opening) => opened,
+            opened = tokio::time::timeout(connect_timeout(attempt), opening) => opened,
             // An old address may not respond at all.
             Ok(()) = dialer.address.changed() => continue,
         };
@@ -309,7 +314,7 @@ async fn run(mut dialer: Dialer, mut queued: FrameQueue, shared: Arc<Shared>) {
                 shared.state.send_replace(LinkState::Up);
                 let delay = match dialer.kind {
                     ConnectionKind::Control => CONTROL_WRITE_DELAY,
-                    ConnectionKind::Data | ConnectionKind::Snapshot => WRITE_DELAY,
+                    ConnectionKind::Data | ConnectionKind::Separate => WRITE_DELAY,
                 };
                 let batcher = WriteBatcher::new(&mut queued, delay);
                 let ended = tokio::select! {

@@ -20,6 +20,11 @@ use tower::service_fn;
 
 use super::wire::PeerStream;
 
+/// Timeout of TCP's handshake, and of the response to a ping of HTTP/2. Callers may set a shorter one.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(5);
+/// The same for the handshakes of TCP and TLS together.
+const HANDSHAKES_MAX: Duration = ROUND_TRIP_MAX.saturating_mul(2);
+
 type Connecting<'a, C> = Pin<Box<dyn Future<Output = Result<C, ConnectError>> + Send + 'a>>;
 
 /// Why a connection could not be opened.
@@ -54,7 +59,6 @@ pub trait Connector: Send + Sync + 'static {
 /// Opens connections over TCP.
 #[derive(Clone)]
 pub struct TcpConnector {
-    timeout: Duration,
     source: Source,
     /// If set, connections use TLS, and nodes authenticate each other with certificates.
     keyring: Option<Arc<Keyring>>,
@@ -69,11 +73,7 @@ enum Protocol {
 
 impl TcpConnector {
     pub fn new(source: Source, keyring: Option<Arc<Keyring>>) -> Self {
-        Self {
-            timeout: Duration::from_secs(2),
-            source,
-            keyring,
-        }
+        Self { source, keyring }
     }
 
     async fn open(
@@ -82,7 +82,7 @@ impl TcpConnector {
         address: &str,
         protocol: Protocol,
     ) -> io::Result<Box<dyn PeerStream>> {
-        let stream = connect_tcp(address, self.source, self.timeout).await?;
+        let stream = connect_tcp(address, self.source, ROUND_TRIP_MAX).await?;
         match &self.keyring {
             None => Ok(Box::new(stream)),
             Some(keyring) => {
@@ -97,7 +97,7 @@ impl Connector for TcpConnector {
     fn dial<'a>(&'a self, to: Destination<'a>) -> Connecting<'a, Box<dyn PeerStream>> {
         Box::pin(async move {
             let opening = self.open(to.node, to.address, Protocol::Frames);
-            let opened = timeout(self.timeout, opening)
+            let opened = timeout(HANDSHAKES_MAX, opening)
                 .await
                 .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
             opened.map_err(|source| ConnectError::Dial {
@@ -124,12 +124,12 @@ impl Connector for TcpConnector {
                 }
             });
             endpoint
-                .connect_timeout(self.timeout)
+                .connect_timeout(HANDSHAKES_MAX)
                 .initial_stream_window_size(budget().window_bytes(GRPC_STREAM_WINDOW_BYTES))
                 .initial_connection_window_size(GRPC_CONNECTION_WINDOW_BYTES)
                 .max_frame_size(GRPC_FRAME_BYTES)
                 .http2_keep_alive_interval(Duration::from_secs(2))
-                .keep_alive_timeout(Duration::from_secs(4))
+                .keep_alive_timeout(ROUND_TRIP_MAX)
                 .keep_alive_while_idle(true)
                 .connect_with_connector(connector)
                 .await

@@ -14,7 +14,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::frame::{Frame, OutgoingFrame};
 use super::message::{Reply, RequestError};
 use super::queue::FrameSender;
-use crate::group::Group;
 use crate::machine::PartitionCell;
 use crate::replica::{GroupTable, Replica};
 use crate::type_config::TypeConfig;
@@ -149,7 +148,9 @@ async fn append_all(
                     Some(Err(_)) => Reply::Refused(RequestError::Stopped),
                     None => return,
                 };
-                note_leader(group, &reply);
+                if reply.accepts_leader() {
+                    group.election.note_append();
+                }
                 group.wake();
                 let Some(frame) = pending.lock().pop_front() else {
                     return;
@@ -163,12 +164,5 @@ async fn append_all(
         if responses.send(response).await.is_err() {
             return;
         }
-    }
-}
-
-/// Records that the replica has heard its leader, if it has accepted the sender of an append or a heartbeat as such.
-pub(super) fn note_leader(group: &Group, reply: &Reply) {
-    if matches!(reply, Reply::Matched(_) | Reply::Conflict(_)) {
-        group.activity.note_heard();
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_net::Conditions;
 use flotilla_types::{NodeId, RaftGroupId};
+use openraft::raft::{VoteRequest, VoteResponse};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,9 +20,12 @@ use super::connection::{ConnectionError, ConnectionKind, Dialer, LinkState, Peer
 use super::connector::{ConnectError, Connector, Destination};
 use super::frame::FrameKind;
 use super::hello::Credentials;
-use super::message::{Reply, encode_claims};
-use super::opening::{CONNECT_TIMEOUT, open};
+use super::message::{Reply, encode_claims, encode_vote_request};
+use super::opening::{SLOW_CONNECT_TIMEOUT, open};
+use super::reports::Reports;
+use super::wire::SILENCE_MAX;
 use crate::group::{QuietClaim, RemovalProgress};
+use crate::type_config::TypeConfig;
 
 /// After a peer has reported a slow or full disk, no leadership is transferred to it for this long.
 const STRAIN_MEMORY: Duration = Duration::from_secs(10);
@@ -36,12 +40,24 @@ pub(crate) struct PeerLink {
     pub(crate) data: PeerConnection,
     address: watch::Sender<String>,
     dialer: Dialer,
-    /// When the process of the peer last responded to a ping.
-    heard_at: Mutex<Option<Instant>>,
+    pings: Mutex<Pings>,
+}
+
+/// What the pings have shown.
+#[derive(Default)]
+struct Pings {
+    /// When the peer last responded, unless the link loses packets.
+    heard_at: Option<Instant>,
     /// When it first responded after its last absence.
-    returned_at: Mutex<Option<Instant>>,
-    /// When the peer last reported that its disk is slow or full.
-    strained_at: Mutex<Option<Instant>>,
+    returned_at: Option<Instant>,
+    /// When the peer last reported that others should lead instead of it.
+    strained_at: Option<Instant>,
+    /// When the last ping was sent that has a response.
+    last_answered: Option<Instant>,
+    /// When the peer last sent a ping to this node.
+    pinged_at: Option<Instant>,
+    /// Large packets to the peer are lost. Such a link counts as down, because it carries no entries.
+    loses_packets: bool,
 }
 
 impl PeerLink {
@@ -55,55 +71,92 @@ impl PeerLink {
 
     /// Whether the process of the peer has responded within `timeout`.
     pub(crate) fn is_responding(&self, timeout: Duration) -> bool {
-        let heard_at = *self.heard_at.lock();
+        let heard_at = self.pings.lock().heard_at;
         self.is_up() && heard_at.is_some_and(|at| at.elapsed() < timeout)
     }
 
     /// Whether the process of the peer has ever responded on this link.
     pub(crate) fn has_responded(&self) -> bool {
-        self.heard_at.lock().is_some()
+        self.pings.lock().heard_at.is_some()
     }
 
     /// The time since the last response. `None` if there was none.
     pub(crate) fn silent_for(&self) -> Option<Duration> {
-        self.heard_at.lock().map(|at| at.elapsed())
+        self.pings.lock().heard_at.map(|at| at.elapsed())
+    }
+
+    /// The time of the last response, or of the creation of this link.
+    pub(crate) fn reached_at(&self) -> Instant {
+        let heard_at = self.pings.lock().heard_at;
+        heard_at.unwrap_or(self.control.created_at)
+    }
+
+    /// Whether the peer has sent a ping within `timeout`.
+    pub(crate) fn has_pinged(&self, timeout: Duration) -> bool {
+        let pinged_at = self.pings.lock().pinged_at;
+        pinged_at.is_some_and(|at| at.elapsed() < timeout)
+    }
+
+    pub(super) fn note_pinged(&self) {
+        self.pings.lock().pinged_at = Some(Instant::now());
+    }
+
+    pub(crate) fn last_answered_ping(&self) -> Option<Instant> {
+        self.pings.lock().last_answered
+    }
+
+    pub(crate) fn loses_packets(&self) -> bool {
+        self.pings.lock().loses_packets
+    }
+
+    pub(crate) fn set_loses_packets(&self, loses_packets: bool) {
+        self.pings.lock().loses_packets = loses_packets;
     }
 
     /// The time since the peer came back after its last absence.
     pub(crate) fn responding_for(&self) -> Duration {
-        self.returned_at
-            .lock()
-            .map_or(Duration::ZERO, |at| at.elapsed())
+        let returned_at = self.pings.lock().returned_at;
+        returned_at.map_or(Duration::ZERO, |at| at.elapsed())
     }
 
-    /// Sends a ping with the time of this node, and waits for the response. Returns whether the peer takes part in
-    /// the metadata group.
-    pub(crate) async fn ping(
-        &self,
-        clock: Bytes,
-        timeout: Duration,
-    ) -> Result<bool, ConnectionError> {
-        let group = RaftGroupId::METADATA;
-        let response = self.control.send(FrameKind::Ping, group, 0, clock);
-        let reply = Reply::decode(response.await?.within(timeout).await?);
-        let now = Some(Instant::now());
+    /// Records the response to a ping. Returns whether the peer takes part in the metadata group, or `None` if the response
+    /// does not count.
+    pub(crate) fn on_ping_response(&self, body: Bytes, sent_at: Instant) -> Option<bool> {
+        let reply = Reply::decode(body);
+        let now = Instant::now();
+        let mut pings = self.pings.lock();
+        pings.last_answered = Some(sent_at);
+        if pings.loses_packets {
+            return None;
+        }
         if let Ok(Reply::HereAndStrained) = reply {
-            *self.strained_at.lock() = now;
+            pings.strained_at = Some(now);
         }
-        if self
-            .silent_for()
-            .is_none_or(|silence| silence >= ABSENCE_MIN)
-        {
-            *self.returned_at.lock() = now;
+        if pings.heard_at.is_none_or(|at| now - at >= ABSENCE_MIN) {
+            pings.returned_at = Some(now);
         }
-        *self.heard_at.lock() = now;
-        Ok(!matches!(reply, Ok(Reply::Refused(_))))
+        pings.heard_at = Some(now);
+        Some(!matches!(reply, Ok(Reply::Refused(_))))
+    }
+
+    /// Asks whether the replica of the peer would vote for this node.
+    pub(crate) async fn pre_vote(
+        &self,
+        group: RaftGroupId,
+        request: &VoteRequest<TypeConfig>,
+    ) -> Result<VoteResponse<TypeConfig>, ConnectionError> {
+        let body = encode_vote_request(request);
+        let response = self.control.send(FrameKind::PreVote, group, 0, body);
+        match Reply::decode(response.await?.within(SILENCE_MAX).await?) {
+            Ok(Reply::Vote(response)) => Ok(response),
+            Ok(_) | Err(_) => Err(ConnectionError::Broken(self.peer)),
+        }
     }
 
     /// Whether the disk of the peer was slow or full recently. The condition is remembered, because an overloaded
     /// disk is fast from time to time.
     pub(crate) fn has_strained_disk(&self) -> bool {
-        let strained_at = *self.strained_at.lock();
+        let strained_at = self.pings.lock().strained_at;
         strained_at.is_some_and(|at| at.elapsed() < STRAIN_MEMORY)
     }
 
@@ -131,8 +184,10 @@ impl PeerLink {
         self.dialer.connector.connect(to).await
     }
 
-    /// Returns a separate connection for a snapshot, and the future that serves it.
-    pub(crate) fn snapshot_connection(&self) -> (PeerConnection, impl Future<Output = ()> + Send) {
+    /// Returns a separate connection for a snapshot or for probes, and the future that serves it.
+    pub(crate) fn separate_connection(
+        &self,
+    ) -> (PeerConnection, impl Future<Output = ()> + Send + use<>) {
         PeerConnection::new(self.dialer.clone())
     }
 
@@ -161,7 +216,8 @@ impl PeerLink {
 pub(crate) struct Links {
     credentials: Arc<Credentials>,
     connector: Arc<dyn Connector>,
-    pub(crate) clocks: Arc<Clocks>,
+    pub(crate) clocks: Clocks,
+    pub(crate) reports: Reports,
     pub(crate) absences: Arc<Absences>,
     pub(crate) conditions: Conditions,
     inner: Mutex<Inner>,
@@ -179,7 +235,8 @@ impl Links {
         Self {
             credentials,
             connector,
-            clocks: Arc::default(),
+            clocks: Clocks::default(),
+            reports: Reports::default(),
             absences: Arc::default(),
             conditions: Conditions::default(),
             inner: Mutex::default(),
@@ -213,7 +270,7 @@ impl Links {
         };
         let (control, control_task) = PeerConnection::new(dialer(ConnectionKind::Control));
         let (data, data_task) = PeerConnection::new(dialer(ConnectionKind::Data));
-        let dialer = dialer(ConnectionKind::Snapshot);
+        let dialer = dialer(ConnectionKind::Separate);
         inner.tasks.spawn(control_task);
         inner.tasks.spawn(data_task);
         let link = PeerLink {
@@ -222,9 +279,7 @@ impl Links {
             data,
             address: sender,
             dialer,
-            heard_at: Mutex::new(None),
-            returned_at: Mutex::new(None),
-            strained_at: Mutex::new(None),
+            pings: Mutex::default(),
         };
         let link = Arc::new(link);
         inner.links.insert(peer, link.clone());
@@ -266,7 +321,7 @@ impl Links {
             address,
         };
         let opening = open(&*self.connector, &self.credentials, to);
-        if let Ok(Err(error)) = tokio::time::timeout(CONNECT_TIMEOUT, opening).await {
+        if let Ok(Err(error)) = tokio::time::timeout(SLOW_CONNECT_TIMEOUT, opening).await {
             tracing::debug!(address, %error, "cannot greet a node");
         }
     }

@@ -7,8 +7,8 @@ use flotilla_state::partition::{batch_bytes, rewritten_batches};
 use flotilla_storage::{EntryKind, LogEntry};
 use flotilla_types::RaftGroupId;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 
 use crate::codec::{DecodeError, FORMAT, Reader, Writer, from_stored, to_log_id, to_stored};
@@ -44,8 +44,8 @@ pub(crate) enum Reply {
     RemovalProgress(RemovalProgress),
     /// Response to a ping, and to messages that only need an acknowledgement.
     Here,
-    /// Response to a ping from a node whose disk is slow or full, or whose clock is wrong. Other nodes should lead
-    /// instead.
+    /// Response to a ping from a node whose disk is slow or full, whose clock is wrong, or that has a broken link. Other
+    /// nodes should lead instead.
     HereAndStrained,
     /// Response to claims about idle groups: the groups for which this node does not agree.
     NotQuiet(Vec<RaftGroupId>),
@@ -146,7 +146,7 @@ pub(crate) fn encode_vote_request(request: &VoteRequest<TypeConfig>) -> Bytes {
     out.put_u8(FORMAT);
     out.put_vote(&request.vote);
     out.put_optional_log_id(request.last_log_id.as_ref());
-    out.put_u8(request.leadership_transfer.into());
+    out.put_u8(request.leadership_transfer_from.is_some().into());
     out.freeze()
 }
 
@@ -155,10 +155,10 @@ pub(crate) fn decode_vote_request(body: Bytes) -> Result<VoteRequest<TypeConfig>
     reader.version()?;
     let vote = reader.vote()?;
     let last_log_id = reader.optional_log_id()?;
-    let mut request = VoteRequest::new(vote, last_log_id);
-    request.leadership_transfer = reader.bool("the transfer flag")?;
+    // Only earlier releases apply a lease to votes, unless they are part of a transfer.
+    reader.bool("the transfer flag")?;
     reader.finish("a vote request")?;
-    Ok(request)
+    Ok(VoteRequest::new(vote, last_log_id))
 }
 
 pub(crate) fn encode_transfer(request: &TransferLeaderRequest<TypeConfig>) -> Bytes {
@@ -233,6 +233,11 @@ pub(crate) fn decode_claims(body: Bytes) -> Result<Vec<QuietClaim>, DecodeError>
 }
 
 impl Reply {
+    /// Whether the replica has accepted the sender of an append or a heartbeat as its leader.
+    pub(crate) const fn accepts_leader(&self) -> bool {
+        matches!(self, Self::Matched(_) | Self::Conflict(_))
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(48);
         out.put_u8(FORMAT);
@@ -341,29 +346,13 @@ impl Reply {
     }
 }
 
-impl From<StreamAppendResult<TypeConfig>> for Reply {
-    fn from(result: StreamAppendResult<TypeConfig>) -> Self {
+impl From<AppendResult<TypeConfig>> for Reply {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
         match result {
             Ok(matched) => Self::Matched(matched),
-            Err(StreamAppendError::Conflict(log_id)) => Self::Conflict(log_id),
-            Err(StreamAppendError::HigherVote(vote)) => Self::HigherVote(vote),
+            Err(AppendError::Conflict { log_id, .. }) => Self::Conflict(log_id),
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
         }
-    }
-}
-
-/// The response to a heartbeat. A heartbeat is an append without entries, so its start position matches.
-pub(crate) fn heartbeat_reply(
-    previous: Option<RaftLogId>,
-    response: AppendEntriesResponse<TypeConfig>,
-) -> Reply {
-    match response {
-        AppendEntriesResponse::Conflict => match previous {
-            Some(log_id) => Reply::Conflict(log_id),
-            None => Reply::Matched(None),
-        },
-        AppendEntriesResponse::Success => Reply::Matched(previous),
-        AppendEntriesResponse::PartialSuccess(matched) => Reply::Matched(matched),
-        AppendEntriesResponse::HigherVote(vote) => Reply::HigherVote(vote),
     }
 }
 

@@ -4,10 +4,11 @@
 //!   raft group 7 --\                                        /--> raft group 7
 //!   raft group 8 ----> control connection: votes, heartbeats ---------> raft group 8
 //!   raft group 9 --/   data connection:    log entries            \--> raft group 9
+//!                      probe connection:   one large ping per second
 //!                      snapshot connection, when needed
 //! ```
 //!
-//! Each node opens two connections to every peer. All groups share them. The messages are frames directly on TCP,
+//! Each node opens three connections to every peer. All groups share them. The messages are frames directly on TCP,
 //! because HTTP/2 between nodes cost a fifth of the processor time of every batch. Every request has an ID, and
 //! either gets its response within a timeout or fails. A request that did neither would block log purging
 //! forever.
@@ -30,6 +31,7 @@ mod opening;
 mod outage;
 mod queue;
 mod reception;
+mod reports;
 mod server;
 mod trust;
 mod wire;
@@ -39,9 +41,8 @@ mod append_run_test;
 
 pub(crate) use absence::{Absences, Attendance};
 pub(crate) use affiliation::{Acquaintance, Standing};
-pub(crate) use clocks::Clocks;
 pub use clocks::WallClock;
-pub(crate) use connection::LinkState;
+pub(crate) use connection::{LinkState, PeerConnection};
 pub use connector::{ConnectError, Connector, Destination, TcpConnector};
 pub(crate) use frame::FrameKind;
 pub(crate) use hello::Credentials;
@@ -49,5 +50,7 @@ pub use inquiry::serve_inquiry;
 pub(crate) use inquiry::{Inquiry, InquiryError, Respondent};
 pub(crate) use link::{Links, PeerLink};
 pub(crate) use network::NetworkFactory;
+pub use reports::PeerReport;
+pub(crate) use reports::is_reached_by_others;
 pub use server::PeerServer;
 pub use wire::PeerStream;

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,8 +20,8 @@ use openraft::network::{
     RaftNetworkFactory,
 };
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use super::append_run::AppendRun;
@@ -29,14 +30,20 @@ use super::frame::FrameKind;
 use super::hello::Credentials;
 use super::link::{Links, PeerLink};
 use super::message::{Reply, encode_snapshot_head, encode_transfer, encode_vote_request};
+use super::opening::SLOW_CONNECT_TIMEOUT;
 use crate::config::RaftConfig;
 use crate::type_config::{Snapshot, SnapshotData, TypeConfig, Vote};
 
 type RpcError = RPCError<TypeConfig>;
-type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>;
+type AppendResults<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>;
 
 /// Size of the pieces in which a snapshot is sent. Each piece is sent after the previous one was acknowledged.
 const SNAPSHOT_PIECE_BYTES: usize = 4 << 20;
+/// Timeout for each step of a snapshot, and for a vote. A silent peer ends the connection much sooner, so this only limits the
+/// wait for a replica that hangs.
+const HANG_TIMEOUT: Duration = Duration::from_secs(120);
+/// Each timeout of a replication request doubles the next one, at most this many times.
+const DOUBLINGS_MAX: u32 = 4;
 
 /// Creates the clients of one group.
 pub(crate) struct NetworkFactory {
@@ -44,7 +51,6 @@ pub(crate) struct NetworkFactory {
     links: Arc<Links>,
     credentials: Arc<Credentials>,
     replication_timeout: Duration,
-    heartbeat_timeout: Duration,
     silence_timeout: Duration,
 }
 
@@ -60,7 +66,6 @@ impl NetworkFactory {
             links,
             credentials,
             replication_timeout: config.replication_timeout(),
-            heartbeat_timeout: config.heartbeat_timeout(),
             silence_timeout: config.leadership_doubt(),
         }
     }
@@ -72,9 +77,9 @@ impl NetworkFactory {
             links: self.links.clone(),
             credentials: self.credentials.clone(),
             replication_timeout: self.replication_timeout,
-            heartbeat_timeout: self.heartbeat_timeout,
             silence_timeout: self.silence_timeout,
             purpose,
+            timeouts: AtomicU32::new(0),
         }
     }
 }
@@ -105,9 +110,10 @@ pub(crate) struct Network {
     links: Arc<Links>,
     credentials: Arc<Credentials>,
     replication_timeout: Duration,
-    heartbeat_timeout: Duration,
     silence_timeout: Duration,
     purpose: Purpose,
+    /// The number of appends that have timed out in this leadership.
+    timeouts: AtomicU32,
 }
 
 impl Network {
@@ -117,14 +123,9 @@ impl Network {
     }
 
     /// Sends a request on the control connection and waits for the response.
-    async fn ask(
-        &self,
-        kind: FrameKind,
-        body: Bytes,
-        timeout: Duration,
-    ) -> Result<Reply, RpcError> {
+    async fn ask(&self, kind: FrameKind, body: Bytes) -> Result<Reply, RpcError> {
         let link = self.link()?;
-        self.ask_over(&link.control, kind, body, RPCTypes::Vote, timeout)
+        self.ask_over(&link.control, kind, body, RPCTypes::Vote)
             .await
     }
 
@@ -134,16 +135,15 @@ impl Network {
         kind: FrameKind,
         body: impl Into<Pieces>,
         action: RPCTypes,
-        timeout: Duration,
     ) -> Result<Reply, RpcError> {
         let response = connection
             .send(kind, self.group, 0, body)
             .await
             .map_err(|error| unreachable(&error))?;
         let body = response
-            .within(timeout)
+            .within(HANG_TIMEOUT)
             .await
-            .map_err(|error| self.rpc_error(error, action, timeout))?;
+            .map_err(|error| self.rpc_error(error, action, HANG_TIMEOUT))?;
         Reply::decode(body).map_err(|error| RpcError::Network(NetworkError::new(&error)))
     }
 
@@ -181,25 +181,10 @@ impl NetVote<TypeConfig> for Network {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let body = encode_vote_request(&request);
-        match self.ask(FrameKind::Vote, body, option.soft_ttl()).await? {
-            Reply::Vote(response) => Ok(response),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    async fn pre_vote(
-        &mut self,
-        request: VoteRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let body = encode_vote_request(&request);
-        match self
-            .ask(FrameKind::PreVote, body, option.soft_ttl())
-            .await?
-        {
+        match self.ask(FrameKind::Vote, body).await? {
             Reply::Vote(response) => Ok(response),
             other => Err(unexpected(&other)),
         }
@@ -210,10 +195,10 @@ impl NetTransferLeader<TypeConfig> for Network {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
         let body = encode_transfer(&request);
-        let reply = self.ask(FrameKind::TransferLeader, body, option.soft_ttl());
+        let reply = self.ask(FrameKind::TransferLeader, body);
         match reply.await? {
             Reply::Here => Ok(Ok(())),
             other => Err(unexpected(&other)),
@@ -232,15 +217,17 @@ impl NetStreamAppend<TypeConfig> for Network {
     {
         Box::pin(async move {
             let link = self.link()?;
-            let (kind, timeout) = match self.purpose {
+            let kind = match self.purpose {
                 // The heartbeat would prevent the peer from electing another leader, although this leader cannot
                 // hear it.
                 Purpose::Heartbeat if !link.is_responding(self.silence_timeout) => {
                     return Err(unreachable(&ConnectionError::NotConnected(self.target)));
                 }
-                Purpose::Heartbeat => (FrameKind::Heartbeat, self.heartbeat_timeout),
-                Purpose::Replication => (FrameKind::Append, self.replication_timeout),
+                Purpose::Heartbeat => FrameKind::Heartbeat,
+                Purpose::Replication => FrameKind::Append,
             };
+            let doublings = self.timeouts.load(Ordering::Relaxed).min(DOUBLINGS_MAX);
+            let timeout = self.replication_timeout * (1 << doublings);
             let run = AppendRun::new(input, link, kind, self.group, timeout);
             let network = &*self;
             let results = stream::unfold(Some(run), move |run| async move {
@@ -248,14 +235,17 @@ impl NetStreamAppend<TypeConfig> for Network {
                 let result = run.next().await?;
                 match result {
                     Ok(Reply::Matched(matched)) => Some((Ok(Ok(matched)), Some(run))),
-                    Ok(Reply::Conflict(id)) => {
-                        Some((Ok(Err(StreamAppendError::Conflict(id))), None))
+                    Ok(Reply::Conflict(log_id)) => {
+                        Some((Ok(Err(AppendError::Conflict { log_id, hint: None })), None))
                     }
                     Ok(Reply::HigherVote(vote)) => {
-                        Some((Ok(Err(StreamAppendError::HigherVote(vote))), None))
+                        Some((Ok(Err(AppendError::HigherVote(vote))), None))
                     }
                     Ok(other) => Some((Err(unexpected(&other)), None)),
                     Err(error) => {
+                        if matches!(error, ConnectionError::Timeout(_)) {
+                            network.timeouts.fetch_add(1, Ordering::Relaxed);
+                        }
                         let error = network.rpc_error(error, RPCTypes::AppendEntries, timeout);
                         Some((Err(error), None))
                     }
@@ -274,29 +264,15 @@ impl NetSnapshot<TypeConfig> for Network {
         vote: Vote,
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let link = self.link()?;
-        let timeout = option.soft_ttl();
-        let (connection, serving) = link.snapshot_connection();
-        let network = &*self;
-        let transfer = async move {
-            tokio::select! {
-                sent = network.send_snapshot(&connection, vote, snapshot, timeout) => sent,
-                () = serving => Err(unreachable(&ConnectionError::NotConnected(network.target))),
-            }
-        };
+        let (connection, serving) = link.separate_connection();
+        let not_connected = unreachable(&ConnectionError::NotConnected(self.target));
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            result = tokio::time::timeout(timeout, transfer) => match result {
-                Ok(result) => result.map_err(Into::into),
-                Err(_) => Err(StreamingError::Timeout(Timeout {
-                    action: RPCTypes::InstallSnapshot,
-                    id: self.credentials.node.get(),
-                    target: self.target.get(),
-                    timeout,
-                })),
-            },
+            sent = self.send_snapshot(&connection, vote, snapshot) => Ok(sent?),
+            () = serving => Err(not_connected.into()),
         }
     }
 }
@@ -308,18 +284,16 @@ impl Network {
         connection: &PeerConnection,
         vote: Vote,
         snapshot: Snapshot,
-        timeout: Duration,
     ) -> Result<SnapshotResponse<TypeConfig>, RpcError> {
-        connection.wait_up().await;
+        // If it is not up by then, the first request fails.
+        let _ = tokio::time::timeout(SLOW_CONNECT_TIMEOUT, connection.wait_up()).await;
         let head = encode_snapshot_head(&vote, &snapshot.meta);
         let mut image = snapshot.snapshot.into_inner();
         let mut part = (FrameKind::SnapshotHead, head);
         loop {
             let (kind, body) = part;
             let action = RPCTypes::InstallSnapshot;
-            let reply = self
-                .ask_over(connection, kind, body, action, timeout)
-                .await?;
+            let reply = self.ask_over(connection, kind, body, action).await?;
             part = match reply {
                 Reply::HigherVote(vote) => return Ok(SnapshotResponse::new(vote)),
                 Reply::Here if kind == FrameKind::SnapshotEnd => return Err(unexpected(&reply)),

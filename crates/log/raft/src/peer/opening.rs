@@ -9,8 +9,10 @@ use super::frame::FrameKind;
 use super::hello::{Credentials, Farewell, HelloError};
 use super::wire::{self, Reader, SILENCE_MAX, WireError, Writer};
 
-/// Timeout for connecting and exchanging greetings.
-pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for connecting and exchanging greetings on a fast network.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same for the slowest link that a connection survives. TCP, TLS and the greetings need a round trip each.
+pub(super) const SLOW_CONNECT_TIMEOUT: Duration = SILENCE_MAX.saturating_mul(3);
 
 /// Why a connection could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +58,15 @@ impl OpenError {
             source = error.source();
         }
         false
+    }
+}
+
+/// Every third attempt allows for a slow link. The others notice sooner that a peer is back.
+pub(super) const fn connect_timeout(attempt: usize) -> Duration {
+    if attempt % 3 == 2 {
+        SLOW_CONNECT_TIMEOUT
+    } else {
+        CONNECT_TIMEOUT
     }
 }
 

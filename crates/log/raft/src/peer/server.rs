@@ -4,37 +4,39 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use flotilla_state::limits::NODE_REPLICAS_MAX;
 use flotilla_storage::Storage;
-use flotilla_types::{NodeId, RaftGroupId};
+use flotilla_types::{Defect, NodeId, RaftGroupId};
 use futures::future::BoxFuture;
-use openraft::raft::{VoteRequest, VoteResponse};
+use openraft::raft::VoteRequest;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::affiliation::Standing;
 use super::connection::{WRITE_DELAY, WriteBatcher};
-use super::frame::{Frame, FrameKind};
+use super::frame::{Frame, FrameKind, OutgoingFrame};
 use super::hello::Credentials;
-use super::incoming_appends::{IncomingAppends, note_leader};
+use super::incoming_appends::IncomingAppends;
 use super::link::Links;
 use super::message::{
     Reply, RequestError, decode_append, decode_claims, decode_snapshot_head, decode_transfer,
-    decode_vote_request, heartbeat_reply, verify_batches,
+    decode_vote_request, verify_batches,
 };
 use super::queue::{self, FrameSender, has_priority};
 use super::reception::Reception;
-use super::wire::{self, PREFACE, PeerStream, Reader, SILENCE_MAX, Stream, WireError, Writer};
+use super::wire::{
+    self, PREFACE, PeerStream, Reader, SILENCE_MAX, SILENCE_USUAL, Stream, WireError, Writer,
+};
 use crate::codec::DecodeError;
 use crate::disk_strain::has_strained_disk;
-use crate::group::{Group, UNCONFIRMED_MAX};
+use crate::group::Group;
 use crate::replica::{GroupTable, Replica};
 use crate::type_config::{RaftLogId, Snapshot, SnapshotData, SnapshotMeta, TypeConfig, Vote};
 
-/// With this many requests in progress on the control connection, further heartbeats and pre-votes are refused. Their
+/// With this many requests in progress on the control connection, further heartbeats are refused. Their
 /// responses would be too late, and the peer repeats them anyway.
 const BACKLOG_MAX: usize = 1_024;
 /// Maximum number of tasks of one connection: a run of appends for each group, and other requests. With more, the
@@ -42,10 +44,6 @@ const BACKLOG_MAX: usize = 1_024;
 const TASKS_MAX: usize = NODE_REPLICAS_MAX as usize + 4_096;
 /// Maximum size of a received snapshot in bytes.
 const SNAPSHOT_BYTES_MAX: usize = 256 << 20;
-/// After a leadership transfer, how long the idle replicas of a group wait for the new leader.
-const SUCCESSOR_GRACE: Duration = Duration::from_secs(1);
-/// Timeout for the greeting of a peer.
-const GREETING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves the connections of other nodes to this node.
 #[derive(Clone)]
@@ -54,7 +52,7 @@ pub struct PeerServer {
     pub(crate) links: Arc<Links>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) storage: Storage,
-    /// A leader that has not responded for this long may have lost its leadership.
+    /// A peer that has responded within this time is running.
     pub(crate) silence_timeout: Duration,
     /// Closes every connection, so that peers detect immediately that this node has stopped.
     pub(crate) closing: CancellationToken,
@@ -89,7 +87,7 @@ impl PeerServer {
                 silence_timeout: self.silence_timeout,
             };
             let greeting = reception.greet(proven, &mut reader, &mut writer);
-            let greeting = timeout(GREETING_TIMEOUT, greeting);
+            let greeting = timeout(SILENCE_MAX, greeting);
             let (peer, founding) = match greeting.await {
                 Ok(Ok(Some(hello))) => (hello.node, hello.founding),
                 // Any client may connect to this port and send anything.
@@ -128,7 +126,6 @@ impl PeerServer {
             links: self.links.clone(),
             credentials: self.credentials.clone(),
             storage: self.storage.clone(),
-            silence_timeout: self.silence_timeout,
             responses,
             appends: HashMap::new(),
             snapshot: None,
@@ -136,14 +133,23 @@ impl PeerServer {
         };
         let mut queued = WriteBatcher::new(&mut queued, WRITE_DELAY);
         let responding = async {
-            while let Some(first) = queued.first().await {
-                let sending = writer.send(queued.gather(first).await);
+            // On a slow link, the pings of the peer wait behind its large requests.
+            let mut signs_of_life = interval_at(Instant::now() + SILENCE_USUAL, SILENCE_USUAL);
+            signs_of_life.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            loop {
+                let frames = tokio::select! {
+                    biased;
+                    first = queued.first() => match first {
+                        Some(first) => queued.gather(first).await,
+                        None => return Ok(()),
+                    },
+                    _ = signs_of_life.tick() => OutgoingFrame::notice(FrameKind::Reply, Bytes::new()).into(),
+                };
                 // A peer that does not read is treated like one that does not send.
-                timeout(SILENCE_MAX, sending)
+                timeout(SILENCE_MAX, writer.send(frames))
                     .await
                     .map_err(|_| WireError::Silent)??;
             }
-            Ok(())
         };
         // No task outlives the connection.
         tokio::select! {
@@ -160,7 +166,6 @@ struct Connection {
     links: Arc<Links>,
     credentials: Arc<Credentials>,
     storage: Storage,
-    silence_timeout: Duration,
     responses: FrameSender,
     appends: HashMap<RaftGroupId, IncomingAppends>,
     snapshot: Option<IncomingSnapshot>,
@@ -168,22 +173,8 @@ struct Connection {
     tasks: JoinSet<()>,
 }
 
-fn refuse_vote(group: &Group) -> VoteResponse<TypeConfig> {
-    VoteResponse::new(group.vote(), None, false)
-}
-
 async fn vote(group: &Group, request: VoteRequest<TypeConfig>) -> Reply {
-    if !group.exclusion.admits(request.last_log_id) {
-        return Reply::Vote(refuse_vote(group));
-    }
-    let response = group.raft.vote(request).await;
-    if response
-        .as_ref()
-        .is_ok_and(|response| response.vote_granted)
-    {
-        group.activity.note_heard();
-    }
-    group.wake();
+    let response = group.on_vote(request).await;
     response.map_or(Reply::Refused(RequestError::Stopped), Reply::Vote)
 }
 
@@ -213,7 +204,7 @@ impl Connection {
             self.refuse(&frame, RequestError::NoReplica);
             return Ok(());
         }
-        let is_repeated = matches!(frame.kind, FrameKind::Heartbeat | FrameKind::PreVote);
+        let is_repeated = frame.kind == FrameKind::Heartbeat;
         if is_repeated && !has_priority(frame.group) && self.tasks.len() >= BACKLOG_MAX {
             self.refuse(&frame, RequestError::Stopped);
             return Ok(());
@@ -227,12 +218,13 @@ impl Connection {
             FrameKind::Heartbeat => {
                 let request = decode_append(frame.body.clone())?;
                 self.spawn_response(frame, async move {
-                    let previous = request.prev_log_id;
                     let reply = match group.raft.append_entries(request).await {
-                        Ok(response) => heartbeat_reply(previous, response),
+                        Ok(response) => Reply::from(response),
                         Err(_) => Reply::Refused(RequestError::Stopped),
                     };
-                    note_leader(&group, &reply);
+                    if reply.accepts_leader() {
+                        group.election.note_leader();
+                    }
                     reply
                 });
                 Ok(())
@@ -242,7 +234,7 @@ impl Connection {
                 self.spawn_response(frame, async move { vote(&group, request).await });
                 Ok(())
             }
-            FrameKind::PreVote => self.on_pre_vote(frame, group),
+            FrameKind::PreVote => self.on_pre_vote(&frame, &group),
             FrameKind::TransferLeader => self.on_transfer(frame, group),
             FrameKind::Expel | FrameKind::Readmit => {
                 self.on_membership_request(frame, replica);
@@ -300,10 +292,17 @@ impl Connection {
     fn on_ping(&mut self, frame: &Frame) {
         let clocks = &self.links.clocks;
         clocks.on_ping(self.peer, &frame.body);
+        self.links.reports.on_ping(self.peer, &frame.body);
+        if let Some(link) = self.links.get(self.peer) {
+            link.note_pinged();
+        }
         // Earlier releases take any response to a ping as a sign of life.
         let reply = if self.credentials.affiliation.standing() != Standing::Member {
             Reply::Refused(RequestError::NoReplica)
-        } else if has_strained_disk(&self.storage) || clocks.is_off() {
+        } else if has_strained_disk(&self.storage)
+            || clocks.is_off()
+            || self.links.reports.is_worse_off()
+        {
             Reply::HereAndStrained
         } else {
             Reply::Here
@@ -326,54 +325,28 @@ impl Connection {
         Ok(())
     }
 
-    fn on_pre_vote(&mut self, frame: Frame, group: Group) -> Result<(), DecodeError> {
+    fn on_pre_vote(&mut self, frame: &Frame, group: &Group) -> Result<(), DecodeError> {
         let request = decode_vote_request(frame.body.clone())?;
-        if !group.exclusion.admits(request.last_log_id) {
-            self.respond(&frame, &Reply::Vote(refuse_vote(&group)));
+        if !group.is_running() {
+            self.refuse(frame, RequestError::Stopped);
             return Ok(());
         }
-        let refusal = self.refuse_while_quiet(&group);
-        self.spawn_response(frame, async move {
-            if let Some(refusal) = refusal {
-                if group.leading_term().is_some() {
-                    // The heartbeat tells the peer which node leads.
-                    group.wake_as_leader().await;
-                }
-                return Reply::Vote(refusal);
-            }
-            let response = group.raft.pre_vote(request).await;
-            response.map_or(Reply::Refused(RequestError::Stopped), Reply::Vote)
-        });
-        Ok(())
-    }
-
-    /// The response to a pre-vote in an idle group whose leader is reachable.
-    fn refuse_while_quiet(&self, group: &Group) -> Option<VoteResponse<TypeConfig>> {
-        if !group.is_quiet() {
-            return None;
-        }
-        let leader = group.leadership().leader?;
-        let is_responding = |node| self.links.is_responding(node, self.silence_timeout);
-        let is_there = if leader == group.node {
-            group.is_majority(is_responding)
-        } else {
-            is_responding(leader)
+        let is_responding = |node| {
+            self.links.is_responding(node, group.lease()) || Defect::FollowUnreachable.is_planted()
         };
-        is_there.then(|| refuse_vote(group))
+        let has_leader = group.has_working_leader(is_responding);
+        if has_leader && group.leading_term().is_some() {
+            // It tells the peer which node leads.
+            group.send_heartbeat();
+        }
+        self.respond(frame, &Reply::Vote(group.on_pre_vote(&request, has_leader)));
+        Ok(())
     }
 
     fn on_transfer(&mut self, frame: Frame, group: Group) -> Result<(), DecodeError> {
         let request = decode_transfer(frame.body.clone())?;
         self.spawn_response(frame, async move {
-            let is_successor = *request.to_node_id() == group.node.get();
-            let is_running = group.follow_transfer(request).await;
-            if is_successor {
-                group.wake();
-            } else {
-                // The new leader is about to ask for the vote of this replica, unless it has failed.
-                group.assume_silence(UNCONFIRMED_MAX.saturating_sub(SUCCESSOR_GRACE));
-            }
-            if is_running {
+            if group.follow_transfer(request).await {
                 Reply::Here
             } else {
                 Reply::Refused(RequestError::Stopped)

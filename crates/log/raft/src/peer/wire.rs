@@ -43,7 +43,7 @@ const BODY_BYTES_MAX: usize = GRPC_MESSAGE_BYTES_MAX - (64 << 10);
 const GREETING_BYTES_MAX: usize = 64 << 10;
 /// If a node sends nothing for this long, the connection is closed.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(6);
-/// Interval at which the node that opened the connection sends at least one frame.
+/// Interval at which each node sends at least one frame.
 pub(super) const SILENCE_USUAL: Duration = Duration::from_secs(2);
 
 /// Why reading from or writing to a peer failed.

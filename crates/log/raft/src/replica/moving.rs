@@ -88,7 +88,7 @@ impl<'a> Wanted<'a> {
 
     /// Learners that are not part of the target.
     fn others(&self, membership: &StoredMembership) -> BTreeSet<u64> {
-        let learners = membership.membership().learner_ids();
+        let learners = membership.membership().non_write_voter_ids();
         learners.filter(|id| !self.contains(*id)).collect()
     }
 

@@ -27,10 +27,6 @@ pub(crate) struct Sender<T>(mpsc::Sender<Box<T>>);
 pub(crate) struct WeakSender<T>(mpsc::WeakSender<Box<T>>);
 pub(crate) struct Receiver<T>(mpsc::Receiver<Box<T>>);
 
-/// openraft abandons a heartbeat after one heartbeat interval, and has no setting for this. Its timeouts are stretched, so
-/// that those of `peer::network` decide. Elections and leases use other timers.
-const TIMEOUT_FACTOR: u32 = 8;
-
 /// How often a task that collects work for one system call lets the others run, as long as they add more.
 pub(crate) const COLLECTING_PASSES_MAX: usize = 3;
 
@@ -81,7 +77,7 @@ impl AsyncRuntime for Runtime {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(duration.saturating_mul(TIMEOUT_FACTOR), future)
+        TokioRuntime::timeout(duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(

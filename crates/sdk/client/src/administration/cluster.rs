@@ -1,5 +1,7 @@
 //! The state of the cluster.
 
+use std::time::Duration;
+
 use std::collections::BTreeMap;
 
 use flotilla_protocol::{ApiError, v1};
@@ -216,6 +218,16 @@ impl Admin {
         let visible_only = scope == Scope::Visible;
         let request = v1::DescribeClusterRequest { visible_only };
         self.core.call(Repeat::Always, request).await
+    }
+
+    /// Confirms that the clocks are right after they have jumped ahead, so that retention follows them at once instead of after 24
+    /// hours. Returns by how much retention was behind.
+    pub async fn confirm_clock(&self) -> Result<Duration, ClientError> {
+        let response = self
+            .core
+            .call(Repeat::Always, v1::ConfirmClockRequest {})
+            .await?;
+        Ok(Duration::from_millis(response.jump_ms))
     }
 
     /// Transfers the leadership of a partition to another of its replicas.

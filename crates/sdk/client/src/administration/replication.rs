@@ -13,8 +13,11 @@ use super::cluster::read_nodes;
 use super::{Admin, ClusterDescription, PartitionDescription, ReplicaDescription, Scope};
 use crate::{ClientError, PartitionName};
 
-/// A leader of an earlier release tells only a number of entries, each of which can be large. This many are in flight under load.
+/// A leader of an earlier release tells only a number of entries, each of which can be large. A follower may lack this many,
+/// in addition to those in flight.
 const EARLIER_RELEASE_ENTRIES_MAX: u64 = 16;
+/// More entries than this without a majority are a backlog.
+const IN_FLIGHT_ENTRIES_MAX: u64 = 256;
 
 /// The replicas of all raft groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -266,7 +269,7 @@ fn lag_by_entries(
         }
         _ if !cluster.is_alive(replica.node) => ReplicaState::Down,
         _ if !is_voter => ReplicaState::Learner,
-        Some(..=EARLIER_RELEASE_ENTRIES_MAX) => ReplicaState::Current,
+        Some(entries) if entries <= tolerated_entries(partition) => ReplicaState::Current,
         Some(_) => ReplicaState::Behind,
         None => ReplicaState::Unknown,
     };
@@ -279,6 +282,20 @@ fn lag_by_entries(
         bytes: None,
         time: None,
     }
+}
+
+/// What even a majority lacks is not committed yet. The other followers may be a whole round of such entries further behind.
+fn tolerated_entries(partition: &PartitionDescription) -> u64 {
+    let voters = partition
+        .replicas
+        .iter()
+        .filter(|replica| replica.is_voter != Some(false));
+    let mut lags: Vec<_> = voters
+        .map(|replica| replica.lag_entries.unwrap_or(u64::MAX))
+        .collect();
+    lags.sort_unstable();
+    let uncommitted = lags.get(lags.len() / 2).copied().unwrap_or(0);
+    EARLIER_RELEASE_ENTRIES_MAX + 2 * uncommitted.min(IN_FLIGHT_ENTRIES_MAX)
 }
 
 fn read_group(group: v1::GroupReplication) -> Result<GroupReplication, ClientError> {

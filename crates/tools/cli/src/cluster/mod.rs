@@ -7,9 +7,12 @@ mod replicas;
 mod status;
 mod stuck_moves;
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 use flotilla_client::admin::ReplicaGoal;
 use flotilla_client::{Client, NodeId, PartitionIndex, PlacementGoal, TopicName};
+use tokio::time::sleep;
 
 use crate::context::Context;
 use crate::error::CommandError;
@@ -21,6 +24,10 @@ use replicas::{MovesArgs, ReassignArgs, SetReplicationFactorArgs};
 use status::Status;
 
 pub(crate) use placement::{ChangeArgs, change};
+
+/// A leader of an earlier release tells only the lag of this instant, so a check looks this many times.
+const EARLIER_RELEASE_SAMPLES: u32 = 10;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
@@ -47,6 +54,10 @@ pub enum ClusterCommand {
     Reassign(ReassignArgs),
     /// List the replicas that are moving, with their progress
     Moves(MovesArgs),
+    /// Confirm that the clocks are right after they have jumped ahead
+    ///
+    /// Retention ignores such a jump for 24 hours. After this command, it deletes all records that are too old by the new time.
+    ConfirmClock,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -57,6 +68,9 @@ pub struct StatusArgs {
     /// Exit with code 1 unless there are active nodes, all nodes are alive, all groups have leaders and all replicas are healthy
     #[arg(long)]
     check: bool,
+    /// Check only that this node is alive, the metadata has a leader, and the node is current in all groups that have one
+    #[arg(long, value_name = "NODE", requires = "check", value_parser = parse_node)]
+    node: Option<NodeId>,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -93,6 +107,7 @@ pub(crate) async fn run(
         ClusterCommand::TransferLeader(args) => {
             return transfer_leader(args, &client, global.output, output).await;
         }
+        ClusterCommand::ConfirmClock => return confirm_clock(&client, global.output, output).await,
         ClusterCommand::Moves(args) => {
             return replicas::list_moves(args, &client.admin(), global.output, output).await;
         }
@@ -134,21 +149,52 @@ async fn status(
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
-    let cluster = client.admin().describe_cluster().await;
-    let cluster = cluster.map_err(CommandError::cluster("describe the cluster"))?;
-    let replication = client.admin().describe_replication(&cluster).await;
-    let replication = replication.map_err(CommandError::cluster("describe the replicas"))?;
-    let mut status = Status::of(&cluster, replication, args.lag_max);
-    let zones = client.admin().list_zones().await;
-    status.zones = zones.map_err(CommandError::cluster("read the zones of the nodes"))?;
-    render::status(&status, format, output)?;
-    if args.check && !status.is_well() {
-        return Err(CommandError::Check {
-            message: format!(
-                "the cluster is not healthy: {}",
-                status.problems().join("; ")
-            ),
-        });
+    let admin = client.admin();
+    let mut samples_left = EARLIER_RELEASE_SAMPLES;
+    loop {
+        let cluster = admin.describe_cluster().await;
+        let cluster = cluster.map_err(CommandError::cluster("describe the cluster"))?;
+        let replication = admin.describe_replication(&cluster).await;
+        let replication = replication.map_err(CommandError::cluster("describe the replicas"))?;
+        let mut status = Status::of(&cluster, replication, args.lag_max);
+        samples_left -= 1;
+        if args.check && samples_left > 0 && status.may_lag_only_for_a_moment() {
+            sleep(SAMPLE_INTERVAL).await;
+            continue;
+        }
+        let zones = admin.list_zones().await;
+        status.zones = zones.map_err(CommandError::cluster("read the zones of the nodes"))?;
+        render::status(&status, format, output)?;
+        let (subject, problems) = match args.node {
+            Some(node) => (format!("node {node}"), status.problems_of(node)),
+            None => ("the cluster".to_owned(), status.problems()),
+        };
+        if args.check && !problems.is_empty() {
+            let message = format!("{subject} is not healthy: {}", problems.join("; "));
+            return Err(CommandError::Check { message });
+        }
+        return Ok(Exit::Done);
+    }
+}
+
+async fn confirm_clock(
+    client: &Client,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<Exit, CommandError> {
+    let jump = client.admin().confirm_clock().await;
+    let jump = jump.map_err(CommandError::cluster("confirm the clocks"))?;
+    match format {
+        OutputFormat::Table if jump.is_zero() => {
+            output.line("retention already follows the clocks")?
+        }
+        OutputFormat::Table => output.line(format_args!(
+            "retention follows the clocks again; it was {:.1} hours behind",
+            jump.as_secs_f64() / 3_600.0
+        ))?,
+        OutputFormat::Json => {
+            output.json(&serde_json::json!({ "jump_ms": jump.as_millis() as u64 }))?
+        }
     }
     Ok(Exit::Done)
 }

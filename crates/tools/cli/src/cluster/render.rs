@@ -102,6 +102,12 @@ fn write_tables(status: &Status<'_>, output: &mut Output) -> Result<(), CommandE
         Some(leader) => output.line(format_args!("node {} leads the metadata", leader.node))?,
         None => output.line("the metadata has no leader")?,
     }
+    if status.is_view_of_minority() {
+        output.line(format_args!(
+            "this is only the view of node {}, which reaches no majority: the others may be working",
+            cluster.answered_by
+        ))?;
+    }
     if !cluster.moves.is_empty() {
         output.line(format_args!(
             "{} partitions and coordinators are moving",

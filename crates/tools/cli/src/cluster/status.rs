@@ -70,6 +70,43 @@ impl<'a> Status<'a> {
         self.problems().is_empty()
     }
 
+    /// Whether replicas are behind by the number of entries, which is all that a leader of an earlier release reports.
+    pub(super) fn may_lag_only_for_a_moment(&self) -> bool {
+        let mut behind = self.under_replicated.iter().flat_map(|one| &one.behind);
+        behind.any(|replica| replica.state == ReplicaState::Behind && replica.bytes.is_none())
+    }
+
+    /// Whether the node that has answered may be cut off from a working majority.
+    pub(super) fn is_view_of_minority(&self) -> bool {
+        let nodes = &self.cluster.nodes;
+        let down = nodes.iter().filter(|node| !node.alive).count();
+        self.cluster.metadata_leader.is_none() && 2 * down >= nodes.len()
+    }
+
+    /// Why one node does not do its part. The state of the other nodes does not count.
+    pub(super) fn problems_of(&self, node: NodeId) -> Vec<String> {
+        let mut problems = Vec::new();
+        if self.cluster.metadata_leader.is_none() {
+            problems.push("the metadata has no leader".to_owned());
+        }
+        if !self.cluster.is_alive(node) {
+            problems.push("it is down, or has not joined".to_owned());
+        }
+        let partitions = self.under_replicated.iter().map(|one| &one.behind);
+        let internal = self
+            .internal
+            .iter()
+            .filter(|(group, _)| group.leader.is_some());
+        let behind = partitions
+            .chain(internal.map(|(_, behind)| behind))
+            .flatten();
+        let count = behind.filter(|replica| replica.node == node).count();
+        if count > 0 {
+            problems.push(format!("{count} of its replicas are behind"));
+        }
+        problems
+    }
+
     /// Why the cluster is not healthy.
     pub(super) fn problems(&self) -> Vec<String> {
         let nodes = &self.cluster.nodes;
@@ -243,6 +280,23 @@ pub(super) mod tests {
         let cluster = cluster(&[], &[(Some(1), [Some(0), Some(0), Some(900)])]);
         assert!(!status_of(&cluster, 1_000).is_well());
         assert!(status_of(&cluster, 5_000).is_well());
+    }
+
+    #[test]
+    fn current_node_passes_its_own_check_while_another_is_down() {
+        let cluster = cluster(&[3], &[(Some(1), [Some(0), Some(0), None])]);
+        let status = status_of(&cluster, 1_000);
+        assert!(!status.is_well());
+        assert!(status.problems_of(NodeId::new(2)).is_empty());
+        assert_eq!(status.problems_of(NodeId::new(3)).len(), 2);
+    }
+
+    #[test]
+    fn entries_in_flight_to_all_followers_are_no_lag() {
+        let loaded = cluster(&[], &[(Some(1), [Some(0), Some(55), Some(110)])]);
+        assert!(status_of(&loaded, 1_000).is_well());
+        let behind = cluster(&[], &[(Some(1), [Some(0), Some(3), Some(110)])]);
+        assert!(!status_of(&behind, 1_000).is_well());
     }
 
     #[test]

@@ -215,18 +215,19 @@ settings! {
         "Interval between heartbeats of a leader. All nodes of a cluster should have the same raft settings.";
     RAFT_ELECTION_MIN_MS: Number = Number::milliseconds(20, HOUR_MS), "raft.election_min_ms",
         default Some(&"450"),
-        "Minimum of the random part of an election timeout. It must be greater than raft.heartbeat_ms.";
+        "Time for which a replica that knows no leader waits for one before it stands for election. It must be greater than raft.heartbeat_ms.";
     RAFT_ELECTION_MAX_MS: Number = Number::milliseconds(21, HOUR_MS), "raft.election_max_ms",
         default Some(&"750"),
-        "Maximum of the random part of an election timeout. It is also the time for which followers keep a leader \
-         that does not respond. It must be greater than raft.election_min_ms.";
+        "Time for which followers keep a leader that does not respond. Two measured round trips are added to it. It must be \
+         greater than raft.election_min_ms.";
     RAFT_BIRTH_PATIENCE_MS: Number = Number::milliseconds(0, HOUR_MS), "raft.birth_patience_ms",
         default Some(&"3000"),
         "Time for which the other replicas of a new Raft group wait until the preferred leader initializes the \
          group. After that, they initialize it themselves.";
     RAFT_REPLICATION_TIMEOUT_MS: Number = Number::milliseconds(100, HOUR_MS),
         "raft.replication_timeout_ms", default Some(&"5000"),
-        "Timeout of a replication request to another node.";
+        "Timeout of a replication request to another node, and the time after which a leader whose entries are not committed \
+         resigns. Both double when they expire.";
     RAFT_SAVE_INTERVAL_MS: Number = Number::milliseconds(10, HOUR_MS), "raft.save_interval_ms",
         default Some(&"1000"),
         "Interval at which changed state is passed to storage. A shorter interval reduces the number of log \

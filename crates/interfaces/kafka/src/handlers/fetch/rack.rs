@@ -26,7 +26,10 @@ pub(super) async fn sources(
     let sources = names.iter().map(|name| {
         let other = nodes.remove(name).filter(|node| node.id != config.node);
         // The client knows only the nodes that have its listener.
-        match other.and_then(|node| read_broker(node, None, config.listener)) {
+        match other
+            .filter(|node| node.alive)
+            .and_then(|node| read_broker(node, None, config.listener))
+        {
             Some(broker) => Source::Preferred(broker.id),
             None if cut_off.binary_search(name).is_ok() => Source::CutOff,
             None => Source::Here,

@@ -137,7 +137,7 @@ async fn groups_here(call: &Call, client: &Client) -> Result<Vec<GroupSummary>, 
 pub(in crate::handlers) fn node_of<'a>(brokers: &'a Brokers, group: &str) -> Option<&'a Broker> {
     let weight =
         |broker: &&Broker| partition_of_key(format!("{}/{group}", broker.id).as_bytes(), 1 << 30);
-    brokers.brokers.iter().max_by_key(weight)
+    brokers.reachable().max_by_key(weight)
 }
 
 fn unavailable() -> ResponseError {

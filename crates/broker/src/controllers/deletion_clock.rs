@@ -1,0 +1,84 @@
+//! Keeps the [deletion time](crate::core::time::deletion) of this node, and reports a jump of the clocks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_types::{ErrorChain, Timestamp};
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+use crate::core::node::Node;
+
+const INTERVAL: Duration = Duration::from_millis(250);
+const STORE_INTERVAL: Duration = Duration::from_secs(60);
+/// A node has missed the jumps while it was stopped. For this long after its start, it prefers the word of the others.
+const UNCERTAIN_FOR: Duration = Duration::from_secs(10);
+/// A smaller lag is not worth the attention of an operator.
+const REPORTED_LAG_MIN: Duration = Duration::from_secs(60);
+/// A jump that was undone is shown for this long.
+const UNDONE_MEMORY: Duration = Duration::from_secs(3_600);
+const CONDITION: &str = "clock-jumped";
+
+/// Runs until the node stops.
+pub(crate) async fn run(node: Arc<Node>) {
+    let stored = node.raft.stored_deletion_clock().await;
+    let stored = stored.unwrap_or_else(|error| {
+        tracing::warn!(error = %ErrorChain(&error), "cannot read the time of the last run; trusting the clock");
+        None
+    });
+    node.deletion_clock.start(node.now_at_least(), stored);
+    let mut ticks = interval(INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut stored: Option<(Instant, Duration)> = None;
+    while node.stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        let now = node.now_at_least();
+        let jump_ms = node.deletion_clock.observe(now);
+        if jump_ms < 0 && stored.is_some_and(|(_, lag)| lag >= REPORTED_LAG_MIN) {
+            report_undone(&node);
+        }
+        exchange(&node, now);
+        let lag = node.deletion_clock.lag(now);
+        report(&node, lag);
+        if stored.is_none_or(|(at, before)| before != lag || at.elapsed() >= STORE_INTERVAL) {
+            stored = Some((Instant::now(), lag));
+            node.raft
+                .note_deletion_clock(node.deletion_clock.encode(now));
+        }
+    }
+}
+
+fn exchange(node: &Node, now: Timestamp) {
+    let is_uncertain = node.started.elapsed() < UNCERTAIN_FOR;
+    let reports = node.raft.peer_reports().into_values();
+    if let Some(latest) = reports.filter_map(|report| report.deletion_time).max() {
+        node.deletion_clock.adopt(now, latest, is_uncertain);
+    }
+    let vouches = !is_uncertain && node.agreed_time.is_agreed();
+    let own = node.deletion_clock.time(now).get();
+    node.raft.report_deletion_time(vouches.then_some(own));
+}
+
+fn report(node: &Node, lag: Duration) {
+    let conditions = node.raft.conditions();
+    if lag < REPORTED_LAG_MIN {
+        conditions.clear(CONDITION, "");
+        return;
+    }
+    let hours = |duration: Duration| duration.as_secs_f64() / 3_600.0;
+    let message = format!(
+        "the clocks have jumped {:.1} hours ahead, or all nodes were stopped for that long; retention uses the earlier time for \
+         another {:.1} hours",
+        hours(lag),
+        hours(node.deletion_clock.time_left())
+    );
+    conditions.raise(CONDITION, "", message);
+}
+
+fn report_undone(node: &Node) {
+    // A node that starts with a wrong clock has a finding of its own.
+    if node.started.elapsed() >= UNCERTAIN_FOR {
+        let message = "in the last hour, the clocks have jumped ahead and back; retention has ignored that, but records from that \
+                       time have wrong timestamps";
+        let conditions = node.raft.conditions();
+        conditions.raise_for(CONDITION, "undone", message.to_owned(), UNDONE_MEMORY);
+    }
+}
