@@ -516,7 +516,7 @@ sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in
 	@$(MAKE) sim-defects
 
 .PHONY: sim-defects
-sim-defects: sim-build ## Check that the simulation detects 34 planted defects
+sim-defects: sim-build ## Check that the simulation detects 39 planted defects
 	@$(SIM) defects $(SIM_ARGS)
 
 .PHONY: fuzz

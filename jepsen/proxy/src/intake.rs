@@ -23,6 +23,8 @@ pub(crate) struct Intake {
     condition: Condition,
     /// Whether the connection was already counted for this condition.
     is_hit: bool,
+    /// A lost piece blocks the connection, until the condition changes.
+    pub(crate) is_blocked: bool,
     end: Option<End>,
     chance: SmallRng,
 }
@@ -49,6 +51,7 @@ impl Intake {
             lane,
             condition: Condition::Healthy,
             is_hit: false,
+            is_blocked: false,
             end: None,
             chance: SmallRng::seed_from_u64(seed),
         }
@@ -77,6 +80,7 @@ impl Intake {
         }
         self.condition = condition;
         self.is_hit = false;
+        self.is_blocked = false;
         if !matches!(condition, Condition::Slow(_)) {
             self.held.forget_delays();
         }
@@ -122,6 +126,10 @@ impl Intake {
     }
 
     fn note_bytes(&mut self, count: usize) {
+        if matches!(self.condition, Condition::LosesAbove(bytes_max) if count > bytes_max) {
+            self.is_blocked = true;
+            self.count_hit();
+        }
         self.count_held(count);
         if let Some(due) = self.draw_due() {
             self.held.delay_last(count, due);

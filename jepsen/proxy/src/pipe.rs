@@ -116,7 +116,10 @@ impl Pipe<'_> {
     /// occurs first.
     fn allowance(&mut self) -> (usize, Option<Instant>) {
         let slow = match self.intake.condition() {
-            Condition::Healthy | Condition::HalfOpen => return (self.intake.held.len(), None),
+            Condition::LosesAbove(_) if self.intake.is_blocked => return (0, None),
+            Condition::Healthy | Condition::HalfOpen | Condition::LosesAbove(_) => {
+                return (self.intake.held.len(), None);
+            }
             Condition::Cut | Condition::Reset => return (0, None),
             Condition::Slow(slow) => slow,
         };
@@ -150,7 +153,7 @@ impl Pipe<'_> {
             Condition::Cut | Condition::Reset => None,
             Condition::HalfOpen => Some(PipeEnd::Untold),
             Condition::Slow(_) if end.due.is_some_and(|due| due > Instant::now()) => None,
-            Condition::Slow(_) | Condition::Healthy => Some(told),
+            Condition::Slow(_) | Condition::Healthy | Condition::LosesAbove(_) => Some(told),
         }
     }
 

@@ -30,6 +30,8 @@ pub enum Condition {
     /// machine had lost power and restarted. The receiver is also not notified of connections that the sender closes
     /// later. New connections work.
     HalfOpen,
+    /// A piece of more than this many bytes is lost again and again, as with a wrong MTU. It blocks its connection.
+    LosesAbove(usize),
 }
 
 /// Delay and rate limit of one direction.

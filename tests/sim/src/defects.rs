@@ -70,7 +70,11 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         | Defect::VoteBeforeSync
         | Defect::AcknowledgeAtPropose
         | Defect::SealUncommitted => LOSS,
-        Defect::StaleRead => &["fresh-tail"],
+        Defect::StaleRead | Defect::LateResponseConfirms => &["fresh-tail"],
+        Defect::LeadWithoutCommits
+        | Defect::FollowUnreachable
+        | Defect::FixedLease
+        | Defect::FixedElectionTimeout => &["availability"],
         Defect::ForgetProducers | Defect::AppendDuplicates => &["duplicate", "idempotent-producer"],
         Defect::ForgetMessageIds => &["message-id"],
         Defect::ForgetOwners | Defect::IgnoreFence => &["guarded-write"],
@@ -122,6 +126,11 @@ const fn scenario(defect: Defect) -> Scenario {
         | Defect::AppendAfterMarker
         | Defect::CommitAbortedOffsets
         | Defect::IgnoreExpectedOffset => Scenario::Transactions,
+        Defect::LateResponseConfirms
+        | Defect::LeadWithoutCommits
+        | Defect::FollowUnreachable
+        | Defect::FixedLease
+        | Defect::FixedElectionTimeout => Scenario::PartialFailures,
         _ => Scenario::Crashes,
     }
 }

@@ -62,6 +62,8 @@ pub(crate) struct Node {
 pub(crate) struct Machine {
     /// Maximum duration of a disk write. Milliseconds.
     pub(crate) disk_ms_max: AtomicU64,
+    /// Minimum duration of a write to the journal. Milliseconds.
+    sync_ms: AtomicU64,
     /// Error of the wall clock. Milliseconds.
     pub(crate) clock_off_ms: AtomicI64,
     /// The reason, if the node stopped by itself.
@@ -89,6 +91,10 @@ struct Process {
 }
 
 impl Machine {
+    pub(crate) fn set_sync_ms(&self, sync_ms: u64) {
+        self.sync_ms.store(sync_ms, Ordering::Relaxed);
+    }
+
     pub(crate) fn now(&self) -> Timestamp {
         let passed = i64::try_from(self.time.now_ms()).unwrap_or(i64::MAX);
         Timestamp::from_millis(EPOCH_MS + passed + self.clock_off_ms.load(Ordering::Relaxed))
@@ -115,6 +121,7 @@ impl Node {
     ) -> Self {
         let machine = Machine {
             disk_ms_max: AtomicU64::new(2),
+            sync_ms: AtomicU64::new(0),
             clock_off_ms: AtomicI64::new(0),
             failure: Mutex::default(),
             drops_deletions,
@@ -397,7 +404,12 @@ async fn step_storage(machine: Arc<Machine>, storage: Storage, seed: u64) {
         // Simulated time.
         sleep(pause).await;
         let turn = rng.random_range(0..Worker::ALL.len() * 2);
-        storage.step_worker(Worker::ALL.get(turn).copied().unwrap_or(Worker::Writer));
+        let worker = Worker::ALL.get(turn).copied().unwrap_or(Worker::Writer);
+        let sync_ms = machine.sync_ms.load(Ordering::Relaxed);
+        if worker == Worker::Writer && sync_ms > 0 {
+            sleep(Duration::from_millis(sync_ms)).await;
+        }
+        storage.step_worker(worker);
     }
 }
 

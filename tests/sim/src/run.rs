@@ -185,6 +185,10 @@ impl Run {
         }
     }
 
+    pub(crate) const fn seed(&self) -> u64 {
+        self.seed
+    }
+
     /// The topic that the clients use. It identifies their cluster.
     pub(crate) const fn topic(&self) -> Option<TopicId> {
         self.field.topic()
@@ -461,7 +465,7 @@ impl Run {
         tails
     }
 
-    fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let groups = PARTITIONS.into_iter().chain([COORDINATOR]);
         let states = groups.map(|group| {
             let states = self

@@ -44,6 +44,7 @@ pub enum FaultKind {
     OldCopyThenRestart,
     MajorityWiped,
     ZoneLost,
+    PartialFailure,
 }
 
 /// The error for a string that is not the name of a fault.
@@ -79,7 +80,7 @@ const fn about(
 
 /// In the order of the variants of [`FaultKind`], which are used as indexes.
 #[rustfmt::skip]
-const ALL: [About; 37] = [
+const ALL: [About; 38] = [
     about(FaultKind::Kill, "kill", "node-killed", "the process of a node is killed"),
     about(FaultKind::KillLeader, "kill-leader", "leader-killed", "the same for the node that leads most partitions"),
     about(FaultKind::KillAll, "kill-all", "all-killed", "the processes of all nodes are killed at one moment"),
@@ -117,6 +118,7 @@ const ALL: [About; 37] = [
     about(FaultKind::OldCopyThenRestart, "old-copy-then-restart", "restored-then-restarted", "the same while another node is behind; all nodes are killed, and start in any order"),
     about(FaultKind::MajorityWiped, "majority-wiped", "majority-wiped", "all nodes but one start with empty disks and may form another cluster; then a majority of the disks returns"),
     about(FaultKind::ZoneLost, "zone-lost", "zone-lost", "all nodes of a zone are killed, one zone after the other; needs --zones"),
+    about(FaultKind::PartialFailure, "partial-failure", "half-broken", "a closed port, lost large packets, delays of 2 s, syncs of 1 s or 5 % of a processor, in turn; all partitions must accept writes meanwhile"),
 ];
 
 impl FaultKind {
@@ -152,6 +154,7 @@ impl FaultKind {
                 | Self::SlowLeaderDisk
                 | Self::ClockJump
                 | Self::CpuStarvation
+                | Self::PartialFailure
                 | Self::RollingRestart
                 | Self::Membership
                 | Self::DiskWiped
@@ -163,7 +166,7 @@ impl FaultKind {
     pub const fn long_outage(self) -> Option<Duration> {
         match self {
             Self::WipeThenRestart | Self::OldCopyThenRestart => Some(Duration::from_secs(15)),
-            Self::MajorityWiped => Some(Duration::from_secs(20)),
+            Self::MajorityWiped | Self::PartialFailure => Some(Duration::from_secs(20)),
             _ => None,
         }
     }

@@ -97,6 +97,8 @@ pub enum Fault {
     MajorityWiped { node: usize },
     /// Kills all nodes of the next zone.
     ZoneLost,
+    /// Impairs the node that leads the most partitions, or all nodes, until every partition has accepted a write.
+    PartialFailure,
 }
 
 impl FaultKind {
@@ -111,6 +113,7 @@ impl FaultKind {
             Self::KillAll => Fault::KillAll,
             Self::Pause => Fault::Pause { node },
             Self::SlowFollowers => Fault::SlowFollowers,
+            Self::PartialFailure => Fault::PartialFailure,
             Self::PowerCut => {
                 nodes.truncate(rng.random_range(1..=nodes.len()));
                 nodes.sort_unstable();
@@ -229,6 +232,7 @@ impl Fault {
             Self::CutFiles { .. } => FaultKind::CutFiles,
             Self::OldFile { .. } => FaultKind::OldFile,
             Self::ClockJump { .. } => FaultKind::ClockJump,
+            Self::PartialFailure => FaultKind::PartialFailure,
             Self::CpuStarvation { .. } => FaultKind::CpuStarvation,
             Self::RollingRestart => FaultKind::RollingRestart,
             Self::LeftBehind { .. } => FaultKind::LeftBehind,

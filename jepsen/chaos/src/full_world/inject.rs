@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::operator::{NodeRepair, Way, patient_admin};
 use super::site::{Site, names};
-use super::{READY_TIMEOUT, addresses, lost_disks, lost_zone, other_cluster};
+use super::{READY_TIMEOUT, addresses, lost_disks, lost_zone, other_cluster, partial_failure};
 use crate::fault::Fault;
 use crate::stop_check::{STOP_CHECK_TIMEOUT, wait_until_stoppable};
 
@@ -62,6 +62,13 @@ impl Site {
                 Ok((hit.clone(), format!("cut the power of {}", names(&hit))))
             }
             Fault::SlowFollowers => self.slow_followers(leader.context("nobody leads")?).await,
+            Fault::PartialFailure => {
+                Box::pin(partial_failure::inject(
+                    self,
+                    leader.context("nobody leads")?,
+                ))
+                .await
+            }
             Fault::PauseThenPowerCut => self.pause_then_power_cut(rng).await,
             Fault::TornTail { node } => self.tear_tail(*node, rng.random()).await,
             Fault::DiskFull { .. }

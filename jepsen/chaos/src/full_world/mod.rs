@@ -13,6 +13,7 @@ mod lost_disks;
 mod lost_zone;
 mod operator;
 mod other_cluster;
+mod partial_failure;
 mod restart;
 mod rules;
 mod site;
@@ -206,6 +207,9 @@ fn possible_kinds(disks: DiskKind, options: &NodeOptions, node_count: usize) -> 
         }
         FaultKind::ClockJump => options.clocks == Clocks::Own,
         FaultKind::CpuStarvation => Node::can_limit_cpu().is_ok(),
+        FaultKind::PartialFailure => {
+            has_images && Disk::can_be_slow() && Node::can_limit_cpu().is_ok()
+        }
         FaultKind::DiskWiped
         | FaultKind::WipeThenRestart
         | FaultKind::OldCopy
@@ -263,6 +267,7 @@ impl World for FullWorld {
             Fault::KillLeader
             | Fault::MinorityLeader
             | Fault::SlowFollowers
+            | Fault::PartialFailure
             | Fault::SlowLeaderDisk
             | Fault::ClientCut { .. } => {
                 let leader = busiest_leader(&self.client_addresses()).await?;

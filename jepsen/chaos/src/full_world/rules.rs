@@ -75,6 +75,7 @@ const fn impact_of(kind: FaultKind) -> FaultImpact {
         FaultKind::FsyncError
         | FaultKind::PauseThenPowerCut
         | FaultKind::SlowFollowers
+        | FaultKind::PartialFailure
         | FaultKind::RollingRestart
         | FaultKind::LeftBehind => FaultImpact::Turns,
         FaultKind::Kill

@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 use super::{Host, Network};
 
 /// Timeout for opening a connection, the same as for TCP.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens connections from one host. The address of a node is its ID.
 pub(crate) struct SimConnector {

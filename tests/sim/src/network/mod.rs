@@ -14,7 +14,7 @@
 mod connector;
 mod stream;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -57,10 +57,22 @@ struct State {
     queue: BTreeMap<(u64, u64), Packet>,
     sent: u64,
     held: BTreeMap<(Host, Host), Vec<Packet>>,
-    cut: BTreeSet<(Host, Host)>,
+    faults: BTreeMap<(Host, Host), LinkFault>,
     doors: BTreeMap<Host, Listener>,
     /// Usual maximum latency of a packet. Milliseconds.
     delay_ms_max: u64,
+}
+
+/// A fault of the link from one host to another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LinkFault {
+    Cut,
+    /// A firewall blocks the connections that the sender opens, but not its responses.
+    ClosedPort,
+    /// Packets above this number of bytes are lost, and block their connection.
+    LosesAbove(usize),
+    /// Additional latency in milliseconds.
+    Delay(u64),
 }
 
 enum Listener {
@@ -90,6 +102,23 @@ enum Content {
     Response(oneshot::Sender<Response>, Response),
 }
 
+impl LinkFault {
+    fn holds(self, content: &Content) -> bool {
+        match (self, content) {
+            (Self::Cut, _) | (Self::ClosedPort, Content::Dial(_)) => true,
+            (Self::ClosedPort, Content::Bytes(ends, _) | Content::Close(ends)) => {
+                !ends.carries_responses()
+            }
+            (Self::LosesAbove(bytes_max), Content::Bytes(ends, bytes)) => {
+                ends.set_blocked(ends.is_blocked() || bytes.len() > bytes_max);
+                ends.is_blocked()
+            }
+            (Self::LosesAbove(_), Content::Close(ends)) => ends.is_blocked(),
+            _ => false,
+        }
+    }
+}
+
 impl Content {
     fn name(&self) -> &'static str {
         match self {
@@ -111,7 +140,7 @@ impl Network {
             queue: BTreeMap::new(),
             sent: 0,
             held: BTreeMap::new(),
-            cut: BTreeSet::new(),
+            faults: BTreeMap::new(),
             doors: BTreeMap::new(),
             delay_ms_max: 2,
         };
@@ -140,7 +169,21 @@ impl Network {
     }
 
     pub(crate) fn cut(&self, from: Host, to: Host) {
-        self.state.lock().cut.insert((from, to));
+        self.disturb(from, to, LinkFault::Cut);
+    }
+
+    /// Replaces the fault of a link. Packets that the new one lets pass are sent again.
+    pub(crate) fn disturb(&self, from: Host, to: Host, fault: LinkFault) {
+        let released: Vec<_> = {
+            let mut state = self.state.lock();
+            state.faults.insert((from, to), fault);
+            let held = state.held.entry((from, to)).or_default();
+            held.extract_if(.., |parcel| !fault.holds(&parcel.content))
+                .collect()
+        };
+        for parcel in released {
+            self.send(parcel);
+        }
     }
 
     pub(crate) fn set_delay_ms_max(&self, delay_ms_max: u64) {
@@ -151,11 +194,14 @@ impl Network {
     pub(crate) fn heal(&self) {
         let held = {
             let mut state = self.state.lock();
-            state.cut.clear();
+            state.faults.clear();
             state.delay_ms_max = 2;
             std::mem::take(&mut state.held)
         };
         for parcel in held.into_values().flatten() {
+            if let Content::Bytes(ends, _) = &parcel.content {
+                ends.set_blocked(false);
+            }
             self.send(parcel);
         }
     }
@@ -242,6 +288,9 @@ impl Network {
         }
         let delay = state.delay_ms_max;
         let mut due = now + 1 + state.rng.random_range(0..=delay);
+        if let Some(LinkFault::Delay(delay_ms)) = state.faults.get(&(parcel.from, parcel.to)) {
+            due += delay_ms;
+        }
         // Bytes of one connection stay in order.
         if let Content::Bytes(ends, _) | Content::Close(ends) = &parcel.content {
             due = ends.in_order(due);
@@ -261,7 +310,8 @@ impl Network {
         });
         let door = {
             let mut state = self.state.lock();
-            if state.cut.contains(&(from, to)) {
+            let fault = state.faults.get(&(from, to));
+            if fault.is_some_and(|fault| fault.holds(&content)) {
                 let parcel = Packet { from, to, content };
                 return state.held.entry((from, to)).or_default().push(parcel);
             }

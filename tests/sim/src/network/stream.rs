@@ -33,6 +33,10 @@ struct Pipe {
     is_closed: bool,
     is_reset: bool,
     has_reader: bool,
+    /// The pipe leads to the host that has opened the connection.
+    carries_responses: bool,
+    /// A lost packet blocks the pipe, until the network is healed.
+    is_blocked: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
@@ -47,13 +51,14 @@ pub(super) struct Ends {
 
 impl SimStream {
     pub(super) fn pair(network: &Network, near: Host, far: Host) -> (Self, Self) {
-        let pipe = || {
+        let pipe = |carries_responses| {
             Arc::new(Mutex::new(Pipe {
                 has_reader: true,
+                carries_responses,
                 ..Pipe::default()
             }))
         };
-        let (there, back) = (pipe(), pipe());
+        let (there, back) = (pipe(false), pipe(true));
         let end = |here, there, incoming: &Arc<_>, outgoing: &Arc<_>| Self {
             network: network.clone(),
             here,
@@ -78,6 +83,18 @@ impl SimStream {
 }
 
 impl Ends {
+    pub(super) fn carries_responses(&self) -> bool {
+        self.along.lock().carries_responses
+    }
+
+    pub(super) fn is_blocked(&self) -> bool {
+        self.along.lock().is_blocked
+    }
+
+    pub(super) fn set_blocked(&self, is_blocked: bool) {
+        self.along.lock().is_blocked = is_blocked;
+    }
+
     /// Returns the arrival time, delayed if necessary so that data does not overtake earlier data.
     pub(super) fn in_order(&self, due: u64) -> u64 {
         let mut pipe = self.along.lock();

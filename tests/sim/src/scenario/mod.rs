@@ -2,6 +2,7 @@
 
 mod majority;
 mod minority;
+mod partial;
 
 use std::fmt;
 
@@ -32,14 +33,17 @@ pub(crate) enum Scenario {
     LostMajority,
     /// The faults of `crashes`, with transactions and conditional appends. Their messages are also repeated later.
     Transactions,
+    /// One lasting fault of links or disks that leaves a majority connected. All partitions must accept writes meanwhile.
+    PartialFailures,
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 4] = [
+    pub(crate) const ALL: [Self; 5] = [
         Self::Crashes,
         Self::LostMinority,
         Self::LostMajority,
         Self::Transactions,
+        Self::PartialFailures,
     ];
 
     /// Whether a run of all scenarios tries this one with the seed.
@@ -49,6 +53,7 @@ impl Scenario {
             Self::LostMinority => seed.is_multiple_of(8),
             Self::LostMajority => seed.is_multiple_of(10),
             Self::Transactions => seed.is_multiple_of(25),
+            Self::PartialFailures => seed.is_multiple_of(7),
         }
     }
 
@@ -82,6 +87,7 @@ impl Scenario {
                 crash(run, faulty_ms);
                 return run.pass(AFTERMATH_MS);
             }
+            Self::PartialFailures => return partial::play(run),
             Self::LostMinority => minority::lose_disks(run, faulty_ms),
             Self::LostMajority => majority::lose_disks(run),
         }
