@@ -191,6 +191,32 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaPeerRefused"}', value: 1}]
+  - name: LinkBroken
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="link-broken"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaLinkBroken"}', value: 1}]
+  - name: ClockJumped
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="clock-jumped",instance="1"}', values: '1x60'}
+      - {series: 'flotilla_node_conditions{kind="clock-jumped",instance="2"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaClockJumped"}', value: 1}]
+  - name: MoveBlocked
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="move-blocked",instance="1"}', values: '1x60'}
+      - {series: 'flotilla_node_conditions{kind="move-blocked",instance="2"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaMoveBlocked"}', value: 1}]
   - name: ConnectionsExhausted
     interval: 1m
     input_series:
