@@ -145,6 +145,7 @@ impl fmt::Display for Condition {
             Self::Reset => f.write_str("reset"),
             Self::Slow(slow) => slow.fmt(f),
             Self::HalfOpen => f.write_str("half open"),
+            Self::LosesAbove(bytes) => write!(f, "loses packets above {bytes} bytes"),
         }
     }
 }
