@@ -2,7 +2,11 @@
 # The steps in the life of a pod: node.sh start FLAG... | caught-up | before-stop SECONDS | add-nodes COUNT | check-removals COUNT
 set -eu
 
+# The revision of the StatefulSet with which this pod was created or last became ready.
+readonly revision_file=/var/lib/flotilla/revision
+
 address() { echo "$CLUSTER-$1.$NODES_DOMAIN"; }
+is_same_revision() { [ "$(cat "$revision_file" 2>/dev/null)" = "${REVISION:-}" ]; }
 
 # Nodes 1 to 3 form the cluster, and all others join it. So no setting depends on the number of pods, and growth restarts none.
 start() {
@@ -18,16 +22,24 @@ start() {
         host=$(echo "$KAFKA_HOST" | sed "s/{id}/$NODE_ID/g")
         set -- --set "advertise.kafka_external=$host:${KAFKA_PORT:-$((KAFKA_FIRST_PORT + NODE_ID - 1))}" "$@"
     fi
+    if [ ! -e /var/lib/flotilla/data ]; then
+        mkdir -p /var/lib/flotilla
+        echo "${REVISION:-}" >"$revision_file"
+    fi
     exec flotilla server --node-id "$NODE_ID" --cluster-name "$CLUSTER" --data-dir /var/lib/flotilla/data --listen-host 0.0.0.0 \
         --advertise-client "$(address "$NODE_ID")" --advertise-peer "$(address "$NODE_ID")" "$@"
 }
 
 # A rolling update goes from the highest id to the lowest, and can continue when the next node can be stopped. While another node is
-# away, that never happens. The pod must still serve, so it is enough that its own replicas are current.
+# away, that never happens, and the update waits. A pod that was only restarted must serve, so it is enough that its replicas are current.
 caught_up() {
     next=$((NODE_ID > 1 ? NODE_ID - 1 : 2))
     set -- --bootstrap "$(address "$NODE_ID")" --timeout 2s
-    flotilla cluster can-stop "$next" --allow-unreplicated "$@" || flotilla cluster status --check --node "$NODE_ID" "$@" >/dev/null
+    if flotilla cluster can-stop "$next" --allow-unreplicated "$@"; then
+        is_same_revision || echo "${REVISION:-}" >"$revision_file" || true
+    else
+        is_same_revision && flotilla cluster status --check --node "$NODE_ID" "$@" >/dev/null
+    fi
 }
 
 before_stop() {

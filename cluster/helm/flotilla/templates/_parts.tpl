@@ -30,7 +30,7 @@ app.kubernetes.io/component: node
 {{- end }}
 {{- end }}
 
-{{/* The part of a pod that the nodes and the job share. */}}
+{{/* The part of a pod that the nodes and the jobs share. With `isEarly`, it may start before its Secrets exist. */}}
 {{- define "flotilla.pod" -}}
 automountServiceAccountToken: false
 # The variables for a Service named flotilla would look like settings.
@@ -64,7 +64,7 @@ volumes:
     configMap: {name: {{ include "flotilla.name" . }}-scripts, optional: true}
   {{- range $directory, $secret := include "flotilla.secrets" . | fromYaml }}
   - name: {{ $directory }}
-    secret: {secretName: {{ $secret | quote }}, defaultMode: 288}
+    secret: {secretName: {{ $secret | quote }}, defaultMode: 288, optional: {{ hasKey $ "isEarly" }}}
   {{- end }}
   {{- with .Values.tls.secretPrefix }}
   # All pods of a StatefulSet have the same volumes, but a node accepts only a certificate of its own.
@@ -72,15 +72,15 @@ volumes:
     projected:
       defaultMode: 288
       sources:
-        - secret: {name: {{ . }}-1, items: [{key: ca.crt, path: ca.crt}]}
+        - secret: {name: {{ . }}-1, optional: {{ hasKey $ "isEarly" }}, items: [{key: ca.crt, path: ca.crt}]}
         {{- range $id := untilStep 1 (add1 $.Values.tls.nodesMax | int) 1 }}
         - secret:
             name: {{ $.Values.tls.secretPrefix }}-{{ $id }}
-            optional: {{ gt $id 3 }}
+            optional: {{ or $.isEarly (gt $id 3) }}
             items: [{key: tls.crt, path: node-{{ $id }}.crt}, {key: tls.key, path: node-{{ $id }}.key}]
         {{- end }}
   {{- end }}
-  {{- range .Values.extraVolumes }}
+  {{- range ternary list .Values.extraVolumes (hasKey . "isEarly") }}
   - {{ toJson . }}
   {{- end }}
 {{- end }}
@@ -103,7 +103,7 @@ securityContext:
 {{- if .Values.tls.secretPrefix }}
 - {name: tls, mountPath: /etc/flotilla/tls}
 {{- end }}
-{{- range .Values.extraVolumeMounts }}
+{{- range ternary list .Values.extraVolumeMounts (hasKey . "isEarly") }}
 - {{ toJson . }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- if not .Values.allowScaleDown }}
+{{- $early := dict "Values" .Values "Release" .Release "isEarly" true }}
 # The check in checks.yaml needs `lookup`, which is empty for Argo CD and `helm template`. This one asks the cluster.
 apiVersion: batch/v1
 kind: Job
@@ -16,7 +17,7 @@ spec:
       labels: {{- include "flotilla.labels" . | nindent 8 }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
-      {{- include "flotilla.pod" . | nindent 6 }}
+      {{- include "flotilla.pod" $early | nindent 6 }}
       restartPolicy: Never
       containers:
         - name: check-removals
@@ -30,5 +31,5 @@ spec:
           resources:
             requests: {cpu: 10m, memory: 128Mi}
             limits: {memory: 128Mi}
-          volumeMounts: {{- include "flotilla.mounts" . | nindent 12 }}
+          volumeMounts: {{- include "flotilla.mounts" $early | nindent 12 }}
 {{- end }}
