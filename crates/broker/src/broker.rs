@@ -180,6 +180,12 @@ impl Broker {
         move || node.now_at_least()
     }
 
+    /// The time by which records are deleted. It ignores recent jumps of the clocks.
+    pub fn deletion_clock(&self) -> impl Fn() -> Timestamp + Send + Sync + use<> {
+        let node = Arc::clone(&self.node);
+        move || node.deletion_time().get()
+    }
+
     /// The number of partitions of the topic with scheduled messages. 0 until the first message is scheduled.
     pub fn watch_schedule(&self) -> watch::Receiver<u32> {
         let mut state = self.node.watch_state();

@@ -453,6 +453,7 @@ async fn keep_compacted(raft: Arc<RaftNode>, machine: Arc<Machine>) {
         {
             let plan = CompactionPlan {
                 now,
+                deletion_time: now,
                 memory_bytes: COMPACTION_MEMORY,
             };
             // Errors are ignored: the next run, or the next leader, continues.

@@ -91,7 +91,7 @@ impl Compactor {
             let state = self.node.state();
             let config = state.topic(id.topic).map(|topic| topic.config);
             if let Some(config) = config
-                && partition.needs_compaction(self.node.deletion_time().get(), &config)
+                && partition.needs_compaction(self.node.now_at_least(), &config)
             {
                 self.compact(*id, partition, &config).await;
             }
@@ -113,7 +113,8 @@ impl Compactor {
         }
         self.delete_expired(id, partition, config).await;
         let plan = CompactionPlan {
-            now: self.node.deletion_time().get(),
+            now: self.node.now_at_least(),
+            deletion_time: self.node.deletion_time().get(),
             memory_bytes: self.node.config.compaction_memory_bytes,
         };
         let mut room = self.node.watch_room();

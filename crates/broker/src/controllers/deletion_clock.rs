@@ -7,11 +7,14 @@ use flotilla_types::{ErrorChain, Timestamp};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::core::node::Node;
+use crate::core::time::suspension::Suspension;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 const STORE_INTERVAL: Duration = Duration::from_secs(60);
-/// A node has missed the jumps while it was stopped. For this long after its start, it prefers the word of the others.
+/// A node has missed the jumps while it was stopped. For this long after it has joined, it prefers the word of the others.
 const UNCERTAIN_FOR: Duration = Duration::from_secs(10);
+/// A node with an empty disk knows of no jump, and must not speak before those that do.
+const NEW_NODE_UNCERTAIN_FOR: Duration = Duration::from_secs(30);
 /// A smaller lag is not worth the attention of an operator.
 const REPORTED_LAG_MIN: Duration = Duration::from_secs(60);
 /// A jump that was undone is shown for this long.
@@ -25,6 +28,12 @@ pub(crate) async fn run(node: Arc<Node>) {
         tracing::warn!(error = %ErrorChain(&error), "cannot read the time of the last run; trusting the clock");
         None
     });
+    let uncertain_for = match stored {
+        Some(_) => UNCERTAIN_FOR,
+        None => NEW_NODE_UNCERTAIN_FOR,
+    };
+    let mut joined_at = None;
+    let mut suspension = Suspension::from_now();
     node.deletion_clock.start(node.now_at_least(), stored);
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -35,7 +44,15 @@ pub(crate) async fn run(node: Arc<Node>) {
         if jump_ms < 0 && stored.is_some_and(|(_, lag)| lag >= REPORTED_LAG_MIN) {
             report_undone(&node);
         }
-        exchange(&node, now);
+        if jump_ms > 0 {
+            let suspended_ms = suspension.take().as_millis() as i64;
+            node.deletion_clock.note_passed(suspended_ms.min(jump_ms));
+        }
+        if *node.joined.borrow() && node.agreed_time.is_agreed() {
+            joined_at.get_or_insert_with(Instant::now);
+        }
+        let has_waited = joined_at.is_some_and(|at| at.elapsed() >= uncertain_for);
+        exchange(&node, now, has_waited);
         let lag = node.deletion_clock.lag(now);
         report(&node, lag);
         if stored.is_none_or(|(at, before)| before != lag || at.elapsed() >= STORE_INTERVAL) {
@@ -46,8 +63,8 @@ pub(crate) async fn run(node: Arc<Node>) {
     }
 }
 
-fn exchange(node: &Node, now: Timestamp) {
-    let is_uncertain = node.started.elapsed() < UNCERTAIN_FOR;
+fn exchange(node: &Node, now: Timestamp, has_waited: bool) {
+    let is_uncertain = !has_waited && !node.deletion_clock.is_confirmed();
     let reports = node.raft.peer_reports().into_values();
     if let Some(latest) = reports.filter_map(|report| report.deletion_time).max() {
         node.deletion_clock.adopt(now, latest, is_uncertain);

@@ -140,12 +140,28 @@ async fn advance(node: &Node, moves: &[Move], slots: &mut MoveSlots) {
     }
 }
 
+/// The disk space that copies from this node may take on each peer. Other leaders may copy to it at the same time, and get an
+/// equal share.
+fn space_shares(node: &Node) -> BTreeMap<NodeId, u64> {
+    let (state, reports) = (node.state(), node.raft.peer_reports());
+    let share = |id: NodeId, spare_bytes: u64| {
+        let placements = state.placements();
+        let arriving = placements
+            .filter(|placed| placed.wanted().contains(&id) && !placed.replicas.contains(&id));
+        spare_bytes / arriving.take(reports.len()).count().max(1) as u64
+    };
+    let peers = reports.iter();
+    peers
+        .map(|(id, report)| (*id, share(*id, report.spare_bytes)))
+        .collect()
+}
+
 /// The groups whose moves may continue. A copy begins only if it fits on its node, beside the others from this node.
 fn with_room(node: &Node, moves: &[Move]) -> Vec<RaftGroupId> {
-    let reports = node.raft.peer_reports().into_iter();
-    let mut spare: BTreeMap<_, _> = reports
-        .map(|(id, report)| (id, report.spare_bytes))
-        .collect();
+    if moves.is_empty() {
+        return Vec::new();
+    }
+    let mut spare = space_shares(node);
     let mut groups = Vec::new();
     for one in moves {
         let bytes = one.led.stored_bytes();

@@ -28,12 +28,18 @@ pub(crate) struct Context {
     pub(crate) outbound: OutboundClient,
     pub(crate) tracer: Option<Tracer>,
     pub(crate) clock: Clock,
+    pub(crate) deletion_clock: Clock,
 }
 
 impl Context {
     /// The cluster time.
     pub(crate) fn now(&self) -> Timestamp {
         (self.clock)()
+    }
+
+    /// The time by which retention deletes records. It ignores recent jumps of the clocks.
+    pub(crate) fn deletion_time(&self) -> Timestamp {
+        (self.deletion_clock)()
     }
 
     /// Waits while the owner lacks a right that the subscription needs.

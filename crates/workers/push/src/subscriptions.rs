@@ -36,6 +36,8 @@ pub struct PushConfig {
     pub node: NodeId,
     pub outbound: OutboundClient,
     pub clock: Clock,
+    /// The time by which retention deletes records.
+    pub deletion_clock: Clock,
     pub tracer: Option<Tracer>,
     /// Where files with secrets of subscriptions are.
     pub secrets_directory: PathBuf,
@@ -137,6 +139,7 @@ impl Push {
             outbound: self.config.outbound.clone(),
             tracer: self.config.tracer.clone(),
             clock: Arc::clone(&self.config.clock),
+            deletion_clock: Arc::clone(&self.config.deletion_clock),
             subscription: name.clone(),
             topic: subscription.topic.clone(),
             dead_letters: dead_letter_topic(&name),

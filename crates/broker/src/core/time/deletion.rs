@@ -31,6 +31,8 @@ struct State {
     last: Option<Reading>,
     /// Oldest first.
     jumps: Vec<Jump>,
+    /// An operator has confirmed the time since the start of this process.
+    is_confirmed: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -109,8 +111,22 @@ impl DeletionClock {
     pub(crate) fn confirm(&self, now: Timestamp) -> Duration {
         self.observe(now);
         let lag = self.lag(now);
-        self.0.lock().jumps.clear();
+        let mut state = self.0.lock();
+        state.jumps.clear();
+        state.is_confirmed = true;
         lag
+    }
+
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.0.lock().is_confirmed
+    }
+
+    /// Records that this much of the last jump has really passed.
+    pub(crate) fn note_passed(&self, passed_ms: i64) {
+        let mut state = self.0.lock();
+        if passed_ms > TOLERANCE_MS {
+            state.add(-passed_ms, HOLD);
+        }
     }
 
     /// The time until deletion has followed all jumps.
@@ -201,6 +217,15 @@ mod tests {
             assert_eq!(clock.time(at(0)).get(), at(0));
             assert_eq!(clock.time_left(), Duration::ZERO);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn sleep_of_the_machine_leaves_no_lag() {
+        let clock = started(0, None);
+        clock.observe(at(720));
+        clock.observe(at(728));
+        clock.note_passed(8 * HOUR_MS);
+        assert_eq!(clock.time(at(728)).get(), at(8));
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,3 +3,4 @@
 pub(crate) mod agreed;
 pub(crate) mod clock;
 pub(crate) mod deletion;
+pub(crate) mod suspension;

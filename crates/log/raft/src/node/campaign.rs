@@ -115,6 +115,8 @@ async fn hold_election(group: &Group, failures: Failures) -> CampaignOutcome {
     };
     let write_timeout = group.timing.config.replication_timeout();
     if !matches!(timeout(write_timeout, has_voted).await, Ok(Some(_))) {
+        // The disk hangs. As a candidate, this replica would go on vetoing the others.
+        group.postpone_candidacy(write_timeout);
         return CampaignOutcome::NotElected;
     }
     let election_time = if Defect::FixedElectionTimeout.is_planted() {

@@ -23,6 +23,7 @@ fn config() -> TopicConfig {
 fn plan(memory_bytes: usize) -> CompactionPlan {
     CompactionPlan {
         now: now(),
+        deletion_time: now(),
         memory_bytes,
     }
 }

@@ -139,6 +139,7 @@ async fn replica_that_starts_from_a_compacted_log_hides_the_same_batches() {
     end(&leader, 3, Verdict::Abort).await;
     let plan = || CompactionPlan {
         now: now(),
+        deletion_time: now(),
         memory_bytes: 1 << 20,
     };
     leader.compact(&config, plan()).await.unwrap();

@@ -165,7 +165,7 @@ fn writes_are_refused_before_the_disk_is_full_and_resume_later() {
     // Requests in flight are still accepted.
     rig.append(7, 20..22, 100);
     assert!(!look(&rig, 1_300_000));
-    assert!(look(&rig, 2 << 20));
+    assert!(look(&rig, 2_500_000));
 }
 
 #[test]

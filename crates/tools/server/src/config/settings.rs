@@ -201,7 +201,7 @@ settings! {
         "Memory for the cache of segment blocks and indexes. By default 16 MiB, or 1/64 of node.memory_bytes_max if that is less.";
     STORAGE_OPEN_FILES_MAX: Number = Number::count(64, 1 << 20), "storage.open_files_max",
         default Some(&"512"),
-        "Maximum number of segment files that are open for reading.";
+        "Maximum number of segment files that are open for reading. At most an eighth of the limit of open files is used.";
     STORAGE_SCRUB_BYTES_PER_SECOND: Number = Number::bytes(0, GIB),
         "storage.scrub_bytes_per_second", default Some(&"4194304"),
         "Rate at which the scrub reads all stored data to detect damage. At least 65536 (64 KiB per second), or 0 \

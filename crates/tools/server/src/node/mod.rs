@@ -250,6 +250,7 @@ fn start_internal_clients(
         },
         tracer: node.tracer(),
         clock: Arc::new(broker.clock()),
+        deletion_clock: Arc::new(broker.deletion_clock()),
         secrets_directory: config.secrets_directory.clone(),
         secret_keys: config.secret_keys.clone(),
     };

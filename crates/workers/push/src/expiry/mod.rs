@@ -59,7 +59,7 @@ impl Expiry {
         let (kept, marks) = (survey.kept()?, &backlog.ledger().marks);
         let (_, ends) = marks.first_key_value()?;
         first_expiring(ends, backlog, lag)?;
-        expiring_by_timestamp(marks, kept, self.context.now())
+        expiring_by_timestamp(marks, kept, self.context.deletion_time())
     }
 
     /// Starts to read messages that are about to expire, unless a read is in progress. `is_stuck` means that no
@@ -75,7 +75,7 @@ impl Expiry {
         if !self.tasks.is_empty() {
             return;
         }
-        let (marks, now) = (&backlog.ledger().marks, self.context.now());
+        let (marks, now) = (&backlog.ledger().marks, self.context.deletion_time());
         let first_before = |ends| first_expiring(ends, backlog, lag);
         let marked = survey.kept().and_then(|kept| expiring(marks, kept, now));
         let first = marked

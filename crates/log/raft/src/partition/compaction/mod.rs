@@ -53,6 +53,8 @@ impl From<ProposeError> for CompactionError {
 #[derive(Clone, Copy, Debug)]
 pub struct CompactionPlan {
     pub now: Timestamp,
+    /// Decides which records are old enough to be removed. It is behind `now` after a jump of the clocks.
+    pub deletion_time: Timestamp,
     /// Memory for the keys of new records, in bytes. With more keys, a run cleans only a part of the log.
     pub memory_bytes: usize,
 }
@@ -106,7 +108,7 @@ impl Partition {
                 newest,
                 clean_to,
                 settled: known.map(|done| (done.run.clean_to, done.finished_at)),
-                settled_before: plan.now.minus_millis(config.delete_retention_ms),
+                settled_before: plan.deletion_time.minus_millis(config.delete_retention_ms),
                 now: plan.now,
             };
             self.rewrite(run, Arc::new(cleaner), Clock::at(plan.now))
@@ -131,7 +133,9 @@ impl Partition {
             Some(run) => run.clean_to,
             None if config.min_compaction_lag_ms == 0 => published.stable_offset,
             None => {
-                let oldest = plan.now.minus_millis(config.min_compaction_lag_ms);
+                let oldest = plan
+                    .deletion_time
+                    .minus_millis(config.min_compaction_lag_ms);
                 let first_recent = positions::first_since(log, cell, oldest).await?;
                 first_recent.min(published.stable_offset)
             }
