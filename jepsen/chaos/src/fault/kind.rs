@@ -118,7 +118,7 @@ const ALL: [About; 38] = [
     about(FaultKind::OldCopyThenRestart, "old-copy-then-restart", "restored-then-restarted", "the same while another node is behind; all nodes are killed, and start in any order"),
     about(FaultKind::MajorityWiped, "majority-wiped", "majority-wiped", "all nodes but one start with empty disks and may form another cluster; then a majority of the disks returns"),
     about(FaultKind::ZoneLost, "zone-lost", "zone-lost", "all nodes of a zone are killed, one zone after the other; needs --zones"),
-    about(FaultKind::PartialFailure, "partial-failure", "half-broken", "a closed port, lost large packets, delays of 2 s, syncs of 1 s or 5 % of a processor, in turn; all partitions must accept writes meanwhile"),
+    about(FaultKind::PartialFailure, "partial-failure", "half-broken", "a closed port, lost large packets, delays of 2 s, syncs of 1 s, 5 % of a processor or stalled output, in turn; all partitions must accept writes meanwhile"),
 ];
 
 impl FaultKind {

@@ -270,7 +270,7 @@ impl Site {
         Ok((Vec::new(), what))
     }
 
-    async fn restart_by_turns(&mut self) -> anyhow::Result<(Vec<NodeId>, String)> {
+    pub(super) async fn restart_by_turns(&mut self) -> anyhow::Result<(Vec<NodeId>, String)> {
         let clients = addresses(self)?.client;
         if let Some(upgrade) = &mut self.upgrade
             && let Some((id, binary)) = upgrade.next_step(&clients).await?

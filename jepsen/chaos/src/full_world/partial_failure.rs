@@ -38,15 +38,17 @@ enum Impairment {
     StarvedNode,
     SlowNetwork,
     SlowDisks,
+    StalledOutput,
 }
 
-const IMPAIRMENTS: [Impairment; 6] = [
+const IMPAIRMENTS: [Impairment; 7] = [
     Impairment::ClosedPort,
     Impairment::LargePacketsLost,
     Impairment::SlowNode,
     Impairment::StarvedNode,
     Impairment::SlowNetwork,
     Impairment::SlowDisks,
+    Impairment::StalledOutput,
 ];
 
 /// Applies the next impairment, checks the partitions, and ends it.
@@ -54,11 +56,7 @@ pub(super) async fn inject(
     site: &mut Site,
     leader: NodeId,
 ) -> anyhow::Result<(Vec<NodeId>, String)> {
-    let earlier = site
-        .begun
-        .iter()
-        .filter(|kind| **kind == FaultKind::PartialFailure);
-    let impairment = IMPAIRMENTS[earlier.count() % IMPAIRMENTS.len()];
+    let impairment = IMPAIRMENTS[site.count_of(FaultKind::PartialFailure) % IMPAIRMENTS.len()];
     let client = Client::unconnected(ClientConfig::new(addresses(site)?.client))?;
     let topic = TopicName::parse(TOPIC)?;
     let new = NewTopic::new(topic.clone()).partitions(PARTITIONS);
@@ -66,8 +64,8 @@ pub(super) async fn inject(
         Err(error) if error.code() != ErrorCode::TopicExists => return Err(error.into()),
         _ => {}
     }
+    let applied = impair(site, impairment, leader).await;
     let begun_at = Instant::now();
-    let applied = impair(&mut site.cluster, impairment, leader);
     let written = match &applied {
         Ok(()) => timeout_at(begun_at + AVAILABLE_WITHIN, write_to_all(&client, &topic)).await,
         Err(_) => Ok(Ok(())),
@@ -88,7 +86,8 @@ pub(super) async fn inject(
     ))
 }
 
-fn impair(cluster: &mut Cluster, impairment: Impairment, leader: NodeId) -> anyhow::Result<()> {
+async fn impair(site: &mut Site, impairment: Impairment, leader: NodeId) -> anyhow::Result<()> {
+    let cluster = &mut site.cluster;
     let delay = Condition::delay(DELAY, DELAY);
     let touches_leader = |from, to| from == leader || to == leader;
     match impairment {
@@ -109,6 +108,12 @@ fn impair(cluster: &mut Cluster, impairment: Impairment, leader: NodeId) -> anyh
                     .set_speed(Some(SLOW_SYNC))?;
             }
             Ok(())
+        }
+        Impairment::StalledOutput => {
+            for id in cluster.ids() {
+                cluster.node_mut(id)?.set_output_stalled(true);
+            }
+            site.restart_by_turns().await.map(drop)
         }
     }
 }
@@ -135,6 +140,7 @@ fn heal(site: &mut Site) -> anyhow::Result<()> {
     for id in site.cluster.ids() {
         let node = site.cluster.node_mut(id)?;
         node.lift_cpu_limit();
+        node.set_output_stalled(false);
         node.disk_mut().set_speed(None)?;
     }
     site.heal_links()

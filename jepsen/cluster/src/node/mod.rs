@@ -194,6 +194,11 @@ impl Node {
         self.binary = binary;
     }
 
+    /// See [`NodeProcess::set_output_stalled`].
+    pub fn set_output_stalled(&self, is_stalled: bool) {
+        self.process.set_output_stalled(is_stalled);
+    }
+
     pub fn log_file(&self) -> PathBuf {
         self.process.log_file()
     }

@@ -5,6 +5,7 @@ mod binary;
 pub mod log;
 mod node_process;
 mod origin;
+mod output;
 mod ports;
 mod process;
 pub mod readiness;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use flotilla_client::ClientTls;
 use tokio::time::{Instant, sleep};
 
+use super::output::Output;
 use super::process::Process;
 use super::{log, readiness};
 
@@ -31,6 +32,7 @@ const TAIL_LINES: usize = 30;
 pub struct NodeProcess {
     node: u64,
     directory: PathBuf,
+    output: Output,
     process: Option<Process>,
 }
 
@@ -83,6 +85,7 @@ impl NodeProcess {
         Self {
             node,
             directory,
+            output: Output::default(),
             process: None,
         }
     }
@@ -108,9 +111,15 @@ impl NodeProcess {
             return Err(ProcessError::AlreadyRunning(self.node));
         }
         self.process = None;
-        let process = Process::start(binary, &self.directory, &self.log_file(), environment);
+        let log = self.output.open(&self.log_file());
+        let process = log.and_then(|log| Process::start(binary, &self.directory, log, environment));
         let process = process.map_err(self.system("start its process"))?;
         Ok(self.process.insert(process).id())
+    }
+
+    /// Nobody reads the output of a process that starts while this is set, until it is cleared.
+    pub fn set_output_stalled(&self, is_stalled: bool) {
+        self.output.set_stalled(is_stalled);
     }
 
     /// The ID of the process. `None` if the status is [`Status::Down`].

@@ -1,8 +1,9 @@
 //! One process of a node, from its start to its end.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
@@ -25,10 +26,9 @@ impl Process {
     pub(super) fn start(
         binary: &Path,
         directory: &Path,
-        log: &Path,
+        log: OwnedFd,
         environment: impl IntoIterator<Item = (&'static str, OsString)>,
     ) -> io::Result<Self> {
-        let log = File::options().create(true).append(true).open(log)?;
         let mut command = Command::new(binary);
         command.arg("server").current_dir(directory);
         command.stdin(Stdio::null()).stdout(log.try_clone()?);
