@@ -28,9 +28,7 @@ fn records(record_count: u64) -> Writing {
 
 async fn doctor(cluster: &Cluster) -> String {
     let bootstrap = cluster.bootstrap_argument();
-    flotilla(&["--bootstrap", &bootstrap, "doctor"], "")
-        .await
-        .stdout
+    flotilla(&[&bootstrap, "doctor"], "").await.stdout
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,21 +92,9 @@ async fn replica_does_not_move_to_a_node_without_space() {
         (free_bytes / 3 * 2).to_string(),
     )];
     let small = cluster.start_joining(&reserve).await.to_string();
-    let added = flotilla(
-        &[
-            "--bootstrap",
-            &bootstrap,
-            "cluster",
-            "add-node",
-            &small,
-            "--yes",
-        ],
-        "",
-    )
-    .await;
+    let added = flotilla(&[&bootstrap, "cluster", "add-node", &small, "--yes"], "").await;
     assert_eq!(added.code, Some(0), "{added:?}");
     let command = [
-        "--bootstrap",
         &bootstrap,
         "cluster",
         "set-replication-factor",

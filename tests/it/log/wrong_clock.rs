@@ -145,9 +145,8 @@ async fn jump_of_all_clocks_deletes_nothing_until_it_is_confirmed() {
     }
     cluster.start_all().await;
     let bootstrap = cluster.bootstrap_argument();
-    let run = async |command: &[&str]| {
-        flotilla(&[&["--bootstrap", &bootstrap], command].concat(), "").await
-    };
+    let run =
+        async |command: &[&str]| flotilla(&[&[bootstrap.as_str()], command].concat(), "").await;
     until("doctor offers the confirmation", TIMEOUT, async || {
         run(&["doctor"])
             .await

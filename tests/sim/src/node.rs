@@ -407,6 +407,7 @@ async fn step_storage(machine: Arc<Machine>, storage: Storage, seed: u64) {
         let worker = Worker::ALL.get(turn).copied().unwrap_or(Worker::Writer);
         let sync_ms = machine.sync_ms.load(Ordering::Relaxed);
         if worker == Worker::Writer && sync_ms > 0 {
+            // Simulated time.
             sleep(Duration::from_millis(sync_ms)).await;
         }
         storage.step_worker(worker);

@@ -188,7 +188,8 @@ fn examine_disk(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
     if let Some((topic, bytes)) = stored
         .into_iter()
         .max_by_key(|(_, bytes)| *bytes)
-        .filter(|(_, bytes)| *bytes >= 1 << 20)
+        // Half of a small topic would not help.
+        .filter(|(_, bytes)| *bytes >= (used / 10).max(1 << 20))
     {
         let advice = format!(
             "or delete the older half of the largest topic, which has {} MiB",
@@ -265,8 +266,13 @@ fn examine_clock(findings: &mut Findings, report: &NodeReport, reports: &[NodeRe
             roughly(Duration::from_millis(difference_ms)),
             if ahead_ms > 0 { "ahead of" } else { "behind" },
         );
-        let problem =
-            format!("the clock of node {node} is {by} {direction} those of the other nodes");
+        let problem = match reports.iter().find(|other| other.node != node) {
+            Some(other) if reports.len() == 2 => format!(
+                "the clock of node {node} is {by} {direction} that of node {}; either may be wrong",
+                other.node
+            ),
+            _ => format!("the clock of node {node} is {by} {direction} those of the other nodes"),
+        };
         findings.add(Severity::Warning, "clock", problem).remedy(
             "synchronize the clocks of all machines",
             "sudo timedatectl set-ntp true",

@@ -242,6 +242,11 @@ impl Storage {
         self.engine.journal.slow_for()
     }
 
+    /// By how much the last journal write, or the one in progress, has exceeded 200 ms.
+    pub fn write_delay(&self) -> Duration {
+        self.engine.journal.write_delay()
+    }
+
     /// Makes everything durable, ends the threads and unlocks the directory. Waits for the disk. Every later change
     /// fails with [`StorageError::Closed`].
     pub fn close(&self) {

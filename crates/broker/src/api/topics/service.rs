@@ -19,7 +19,7 @@ use crate::api::metadata::{Leaders, find_leaders, find_topics, partition_message
 use crate::api::subscriptions::{has_dead_letters, refuse_compaction, refuse_deletion};
 use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
-use crate::core::metadata::{Accepted, level_for_factors, with_chosen_factor};
+use crate::core::metadata::{Accepted, level_for_factors, on_running_nodes, with_chosen_factor};
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::quotas::partitions;
@@ -146,6 +146,8 @@ impl TopicService {
     async fn change(&self, command: &MetadataCommand) -> Result<(), ApiError> {
         self.node.refuse_when_stopping()?;
         let deadline = Instant::now() + CHANGE_TIMEOUT;
+        let placed = on_running_nodes(&self.node, command);
+        let command = placed.as_ref().unwrap_or(command);
         let proposed = self.node.propose(command, deadline).await?;
         if let Accepted::Topic(topic) = proposed.accepted {
             tracing::info!(%topic, ?command, "topic changed");

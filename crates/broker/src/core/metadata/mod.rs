@@ -8,5 +8,7 @@ mod propose;
 
 pub(crate) use internal_topics::{InternalTopic, require_topics};
 pub(crate) use later_formats::{OWNERS_LEVEL, PUSH_OPTIONS_LEVEL};
-pub(crate) use placing::{await_zones_of_live_nodes, level_for_factors, with_chosen_factor};
+pub(crate) use placing::{
+    await_zones_of_live_nodes, level_for_factors, on_running_nodes, with_chosen_factor,
+};
 pub(crate) use propose::{Accepted, Proposed, unexpected_response};

@@ -6,6 +6,7 @@ use flotilla_state::limits::REPLICATION_FACTOR_DEFAULT;
 use flotilla_state::metadata::{
     ChosenReplicas, FormatLevel, MetadataCommand, MetadataState, NodeDuty, ReplicaCommand,
 };
+use flotilla_types::RaftGroupId;
 use tokio::time::{Instant, timeout};
 
 use crate::core::node::Node;
@@ -65,6 +66,42 @@ pub(crate) fn with_chosen_factor(command: MetadataCommand, level: FormatLevel) -
         }
         other => other,
     }
+}
+
+/// Names the nodes of new partitions if the usual placement would leave one of them without a majority that runs.
+pub(crate) fn on_running_nodes(node: &Node, command: &MetadataCommand) -> Option<MetadataCommand> {
+    let (state, away) = (node.state(), node.raft.absent_from(RaftGroupId::METADATA));
+    if state.format_level() < ReplicaCommand::LEVEL {
+        return None;
+    }
+    let placed = match command {
+        MetadataCommand::CreateTopic {
+            name,
+            partitions,
+            replication_factor,
+            config,
+            is_internal: false,
+        } if *replication_factor >= REPLICATION_FACTOR_DEFAULT => ReplicaCommand::CreateTopic {
+            name: name.clone(),
+            replicas: ChosenReplicas::Nodes(state.place_without(
+                &away,
+                *partitions,
+                *replication_factor,
+            )?),
+            config: config.clone(),
+        },
+        MetadataCommand::AddPartitions { name, total } => {
+            let topic = state.topic_named(name)?;
+            let count = total.checked_sub(topic.partition_count())?;
+            ReplicaCommand::AddPartitions {
+                name: name.clone(),
+                total: *total,
+                replicas: state.place_without(&away, count, topic.replication_factor)?,
+            }
+        }
+        _ => return None,
+    };
+    Some(MetadataCommand::Replicas(placed))
 }
 
 /// The format level for [`with_chosen_factor`]. A new cluster raises it a moment after it is ready, so this waits briefly

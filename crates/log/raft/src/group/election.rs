@@ -140,11 +140,17 @@ impl Group {
         self.timing.config.silence_timeout() + 2 * self.majority_round_trip()
     }
 
+    /// The time that a majority needs to respond. With slow disks, a response waits for the write in progress and for its own.
     pub(crate) fn majority_round_trip(&self) -> Duration {
         if Defect::FixedLease.is_planted() {
             return Duration::ZERO;
         }
-        self.timing.majority_round_trip(&self.voters())
+        let voters = self.voters();
+        let round_trip = self.timing.majority_round_trip(&voters);
+        if Defect::FixedElectionTimeout.is_planted() {
+            return round_trip;
+        }
+        round_trip + 2 * self.timing.majority_write_delay(&voters)
     }
 
     /// How long an election may take if this node has needed `write_time` to store a vote.

@@ -1,5 +1,5 @@
-//! The timeouts between nodes. They grow with the measured round trips, so that slow links and overloaded nodes make a
-//! cluster slow, but do not stop it.
+//! The timeouts between nodes. They grow with the measured round trips and writes, so that slow links, slow disks and overloaded
+//! nodes make a cluster slow, but do not stop it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,11 +16,15 @@ const HALF_LIFE: Duration = Duration::from_secs(2);
 const WINDOW: Duration = Duration::from_millis(300);
 /// A peer that has been silent for this long, plus two round trips, has no round trip.
 const MEMORY: Duration = Duration::from_secs(2);
+/// A disk that is slower than this hangs, and nobody waits for it.
+const WRITE_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// Shared by all groups of a node.
 pub(crate) struct Timing {
     pub(crate) config: RaftConfig,
     round_trips: Mutex<BTreeMap<NodeId, RoundTrip>>,
+    /// Of this node, and of the peers that have just reported. Empty if no disk is slow.
+    write_delays: Mutex<BTreeMap<NodeId, Duration>>,
 }
 
 struct RoundTrip {
@@ -35,6 +39,7 @@ impl Timing {
         Self {
             config,
             round_trips: Mutex::default(),
+            write_delays: Mutex::default(),
         }
     }
 
@@ -82,6 +87,24 @@ impl Timing {
         known.last().copied().unwrap_or_default()
     }
 
+    pub(crate) fn set_write_delays(&self, delays: impl Iterator<Item = (NodeId, Duration)>) {
+        let mut delays: BTreeMap<_, _> = delays.collect();
+        if delays.values().all(Duration::is_zero) {
+            delays.clear();
+        }
+        *self.write_delays.lock() = delays;
+    }
+
+    /// By how much slow disks delay a write to a majority of these voters. One slow disk does not, if the others are a majority.
+    pub(crate) fn majority_write_delay(&self, voters: &[NodeId]) -> Duration {
+        let delays = self.write_delays.lock();
+        let known = voters.iter().filter_map(|voter| delays.get(voter));
+        let mut known: Vec<_> = known.copied().collect();
+        known.sort_unstable();
+        let needed = known.get(voters.len() / 2).copied();
+        needed.unwrap_or_default().min(WRITE_DELAY_MAX)
+    }
+
     /// The timeout of an exchange with any peer, which may include connecting and replication. `usual` suits a fast network.
     pub(crate) fn extend(&self, usual: Duration) -> Duration {
         let round_trips = self.round_trips.lock();
@@ -112,6 +135,19 @@ mod tests {
         for peer in peers {
             timing.note_response(*peer, sent_at);
         }
+    }
+
+    #[test]
+    fn slow_disk_counts_only_if_the_majority_needs_it() {
+        let delay_with = |seconds: &[u32]| {
+            let timing = Timing::new(RaftConfig::default());
+            let delays = seconds.iter().map(|seconds| *seconds * SECOND);
+            timing.set_write_delays(VOTERS.into_iter().zip(delays));
+            timing.majority_write_delay(&VOTERS)
+        };
+        assert_eq!(delay_with(&[0, 0, 3]), Duration::ZERO);
+        assert_eq!(delay_with(&[0, 2, 3]), 2 * SECOND);
+        assert_eq!(delay_with(&[0, 3]), 3 * SECOND);
     }
 
     #[tokio::test(start_paused = true)]

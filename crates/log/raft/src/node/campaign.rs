@@ -113,7 +113,7 @@ async fn hold_election(group: &Group, failures: Failures) -> CampaignOutcome {
         group.raft.trigger().elect(with_pre_vote).await.ok()?;
         group.wait_leadership(|now| now.epoch > before).await
     };
-    let write_timeout = group.timing.config.replication_timeout();
+    let write_timeout = group.timing.config.replication_timeout() + group.majority_round_trip();
     if !matches!(timeout(write_timeout, has_voted).await, Ok(Some(_))) {
         // The disk hangs. As a candidate, this replica would go on vetoing the others.
         group.postpone_candidacy(write_timeout);

@@ -36,11 +36,20 @@ impl RaftNode {
         self.links.reports.set_own_deletion_time(time);
     }
 
+    /// Lets the timeouts follow the speed of the disks.
+    pub(super) fn note_write_delays(&self) {
+        let reports = self.peer_reports().into_iter();
+        let of_peers = reports.map(|(peer, report)| (peer, report.write_delay));
+        let own = (self.node, self.storage.write_delay());
+        self.timing.set_write_delays(of_peers.chain([own]));
+    }
+
     fn own_report(&self) -> PeerReport {
         let timeout = self.config.leadership_doubt();
         PeerReport {
             spare_bytes: self.storage.spare_bytes(),
             deletion_time: self.links.reports.own_deletion_time(),
+            write_delay: self.storage.write_delay(),
             reached: self
                 .peers_where(|link| link.is_responding(timeout) && link.has_pinged(timeout)),
         }

@@ -95,6 +95,7 @@ impl Timers {
     }
 
     fn check_groups(&mut self, node: &RaftNode) {
+        node.note_write_delays();
         let round = Round::new(node, self.active.len());
         self.active.retain(|id, timer| {
             if round.now < timer.check_at || timer.need == Need::Campaigning {

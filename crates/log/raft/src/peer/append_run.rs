@@ -26,6 +26,8 @@ use crate::type_config::TypeConfig;
 /// Maximum number of pending replication requests of one group, and their maximum bytes.
 const WINDOW_REQUESTS: usize = 8;
 const WINDOW_BYTES: usize = 4 << 20;
+/// A request gets the time to pass a link of this speed. After a timeout, its copy would only queue behind it.
+const SLOW_LINK_BYTES_PER_MS: usize = 50;
 /// A commit position is held back for at least this long, and at most twice as long. Milliseconds.
 const HOLD_MS: u64 = 10;
 /// The ID of the next run of appends on this node.
@@ -164,9 +166,10 @@ impl<S: Stream<Item = Request> + Unpin> AppendRun<S> {
             .send(kind, self.group, self.append_stream, body)
             .await;
         self.window_bytes += bytes;
+        let transfer_ms = self.window_bytes / SLOW_LINK_BYTES_PER_MS;
         self.window.push_back(InFlight {
             response,
-            deadline: Instant::now() + self.timeout,
+            deadline: Instant::now() + self.timeout + Duration::from_millis(transfer_ms as u64),
             bytes,
         });
     }

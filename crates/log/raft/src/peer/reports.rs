@@ -22,6 +22,8 @@ pub struct PeerReport {
     pub spare_bytes: u64,
     /// The time by which the node deletes old data, if it vouches for one.
     pub deletion_time: Option<Timestamp>,
+    /// By how much its disk is slower than a healthy one.
+    pub(crate) write_delay: Duration,
     /// The nodes that it reaches, and that reach it.
     pub(crate) reached: Vec<NodeId>,
 }
@@ -40,6 +42,7 @@ impl PeerReport {
         body.put_u64(self.spare_bytes);
         body.put_u8(self.deletion_time.is_some().into());
         body.put_i64(self.deletion_time.map_or(0, Timestamp::as_millis));
+        body.put_u64(self.write_delay.as_millis() as u64);
         body.put_u16(listed.len() as u16);
         for node in listed {
             body.put_u64(node.get());
@@ -56,10 +59,12 @@ impl PeerReport {
         let spare_bytes = body.get_u64();
         let has_time = body.get_u8() != 0;
         let time = Timestamp::from_millis(body.get_i64());
+        let write_delay = Duration::from_millis(body.get_u64());
         let count = usize::from(body.get_u16()).min(LISTED_NODES_MAX);
         Some(Self {
             spare_bytes,
             deletion_time: has_time.then_some(time),
+            write_delay,
             reached: (0..count).map(|_| NodeId::new(body.get_u64())).collect(),
         })
     }

@@ -432,6 +432,29 @@ impl MetadataState {
         Ok(change)
     }
 
+    /// Replicas for new partitions on the nodes that are not `away`. `None` if each partition has a majority with the usual
+    /// placement, or if there is no better one.
+    pub fn place_without(
+        &self,
+        away: &BTreeSet<NodeId>,
+        count: u32,
+        replication_factor: u32,
+    ) -> Option<Vec<Vec<NodeId>>> {
+        if away.is_empty() || count > TOPIC_PARTITIONS_MAX {
+            return None;
+        }
+        let mut loads = self.node_loads();
+        let usual = self.place(loads.clone(), count, replication_factor)?;
+        let has_majority = |replicas: &Vec<NodeId>| {
+            2 * replicas.iter().filter(|id| away.contains(id)).count() < replicas.len()
+        };
+        if usual.iter().all(has_majority) {
+            return None;
+        }
+        loads.retain(|load| !away.contains(&load.node));
+        self.place(loads, count, replication_factor)
+    }
+
     /// The IDs of the next Raft groups, and their placement.
     fn place_groups(
         &self,

@@ -364,6 +364,10 @@ impl Journal {
         self.shared.stalled_for()
     }
 
+    pub(crate) fn write_delay(&self) -> Duration {
+        self.shared.write_delay()
+    }
+
     /// The total duration of the last writes if each of them was slow, otherwise zero.
     pub(crate) fn slow_for(&self) -> Duration {
         self.shared.slow_for()

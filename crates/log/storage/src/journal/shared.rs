@@ -138,6 +138,11 @@ impl Shared {
         })
     }
 
+    pub(crate) fn write_delay(&self) -> Duration {
+        let waiting = self.waiting_for();
+        self.slowness.delay(self.clock.now(), waiting)
+    }
+
     pub(crate) fn slow_for(&self) -> Duration {
         let waiting = self.waiting_for();
         self.slowness.lasted(self.clock.now(), waiting)

@@ -22,6 +22,7 @@ pub(super) struct Slowness(Mutex<Option<Row>>);
 struct Row {
     /// Total duration of the writes.
     took: Duration,
+    last_took: Duration,
     /// In the time of the storage clock.
     ended_at: Duration,
 }
@@ -40,8 +41,16 @@ impl Slowness {
         let before = row.filter(|row| row.is_remembered(began));
         *row = (took > SLOW_WRITE).then(|| Row {
             took: took + before.map_or(Duration::ZERO, |row| row.took),
+            last_took: took,
             ended_at: ended,
         });
+    }
+
+    /// By how much the last write, or the one in progress, has exceeded the usual maximum.
+    pub(super) fn delay(&self, now: Duration, waiting: Duration) -> Duration {
+        let row = self.0.lock().filter(|row| row.is_remembered(now));
+        let took = row.map_or(Duration::ZERO, |row| row.last_took);
+        took.max(waiting).saturating_sub(SLOW_WRITE)
     }
 
     /// The total duration of the slow writes. `waiting` is the duration of the write in progress.

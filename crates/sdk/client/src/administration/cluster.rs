@@ -9,11 +9,16 @@ use flotilla_types::{
     ClusterId, LeaderEpoch, NodeAddresses, NodeDuty, NodeId, Offset, PartitionIndex, RaftGroupId,
     TopicName,
 };
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 
 use super::Admin;
 use super::placement::{PlacementMove, read_duty, read_move};
 use crate::ClientError;
 use crate::core::Repeat;
+
+/// Timeout for a second opinion about the cluster.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How much of the cluster a description covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -217,7 +222,47 @@ impl Admin {
     ) -> Result<v1::DescribeClusterResponse, ClientError> {
         let visible_only = scope == Scope::Visible;
         let request = v1::DescribeClusterRequest { visible_only };
-        self.core.call(Repeat::Always, request).await
+        let first = self.core.call(Repeat::Always, request).await?;
+        let is_whole = first.metadata_leader.is_some() && first.nodes.iter().all(|node| node.alive);
+        if is_whole || is_from_leader(&first) {
+            return Ok(first);
+        }
+        Ok(self
+            .ask_metadata_leader(request, &first)
+            .await
+            .unwrap_or(first))
+    }
+
+    /// A node that misses others may be the one with the bad network. The leader of the metadata reaches a majority, so it answers
+    /// instead, and gets the next calls.
+    async fn ask_metadata_leader(
+        &self,
+        request: v1::DescribeClusterRequest,
+        first: &v1::DescribeClusterResponse,
+    ) -> Option<v1::DescribeClusterResponse> {
+        let may_lead = |node: &&v1::Node| match first.metadata_leader {
+            Some(leader) => node.id == leader.node_id,
+            None => node.id != first.node_id,
+        };
+        let ask = async |node: &v1::Node| {
+            let address = &node.client_address;
+            let response = self.core.attempt(address, LEADER_TIMEOUT, request).await;
+            let response = response.ok().filter(is_from_leader)?;
+            self.core.metadata.prefer(address);
+            Some(response)
+        };
+        let known = self.core.metadata.addresses();
+        let mut responses = FuturesUnordered::new();
+        for node in first.nodes.iter().filter(may_lead) {
+            if known.contains(&node.client_address) {
+                responses.push(ask(node));
+            }
+        }
+        loop {
+            if let Some(response) = responses.next().await? {
+                return Some(response);
+            }
+        }
     }
 
     /// Confirms that the clocks are right after they have jumped ahead, so that retention follows them at once instead of after 24
@@ -248,6 +293,10 @@ impl Admin {
             .map(read_leader)
             .ok_or_else(|| ClientError::missing("the leader"))
     }
+}
+
+fn is_from_leader(response: &v1::DescribeClusterResponse) -> bool {
+    response.metadata_leader.map(|leader| leader.node_id) == Some(response.node_id)
 }
 
 fn read_cluster(response: v1::DescribeClusterResponse) -> Result<ClusterDescription, ClientError> {

@@ -404,6 +404,11 @@ impl Metadata {
         addresses
     }
 
+    /// Makes this node the first one that calls try.
+    pub(crate) fn prefer(&self, address: &str) {
+        self.known.write().source = Some(address.to_owned());
+    }
+
     /// The nodes to try in addition to the bootstrap nodes.
     fn known_nodes<'a>(&self, view: &'a ClusterView) -> impl Iterator<Item = &'a str> {
         let may_be_asked = self.config.routing == Routing::ToLeaders;
