@@ -80,6 +80,8 @@ pub(super) struct Session {
     view: watch::Sender<SessionView>,
     /// Number of failed attempts. Each attempt goes to another node.
     failures: usize,
+    /// The value of `failures` when the coordinator last responded.
+    failures_at_contact: usize,
     backoff: Backoff,
     /// When the session last had contact with the coordinator (measured from the request), or last gave up its
     /// partitions.
@@ -134,6 +136,7 @@ impl Session {
             commands,
             view,
             failures: 0,
+            failures_at_contact: 0,
             quiet_since: Instant::now(),
             clock: AwakeClock::start(),
             waiting_since: Duration::ZERO,
@@ -318,13 +321,18 @@ impl Session {
     /// Records that the coordinator has responded to a request that was sent at this time.
     fn note_contact(&mut self, asked_at: Instant) {
         self.quiet_since = asked_at;
+        self.failures_at_contact = self.failures;
         self.waiting_since = self.clock.now().saturating_sub(asked_at.elapsed());
     }
 
     /// Reports a failure to the consumer if it has lasted for this long.
     fn report_lasting_error(&mut self, timeout: Duration, last: ApiError) {
         let waited = self.clock.now().saturating_sub(self.waiting_since);
-        if waited < self.core.timeout_after(&last, timeout) {
+        // The node that misses the majority may be cut off itself.
+        let asked = self.failures - self.failures_at_contact;
+        let has_asked_all = asked >= self.core.metadata.addresses().len();
+        let is_early = has_asked_all && waited >= self.core.timeout_after(&last, timeout);
+        if waited < timeout && !is_early {
             return;
         }
         self.waiting_since = self.clock.now();

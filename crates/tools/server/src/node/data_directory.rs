@@ -1,11 +1,19 @@
 //! Opens the data directory and verifies that it belongs to this node.
 
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
 use flotilla_storage::{Identity, Seams, Storage, StorageError};
 use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
 use super::error::NodeError;
 use super::open_files::share_of_tables;
 use crate::config::ServerConfig;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The directories that a running node cannot do without.
+const PARTS: [&str; 2] = ["journal", "tables"];
 
 /// Recovers the data in the directory and records this start of the node. A directory of another node is refused and
 /// not changed.
@@ -16,6 +24,22 @@ pub(super) async fn open(config: &ServerConfig) -> Result<(Storage, Identity), N
     opening
         .await
         .expect("invariant: opening storage does not panic")
+}
+
+/// Returns the reason to stop when the data has been deleted. Writes to files that are open would still succeed.
+pub(super) async fn until_deleted(directory: &Path) -> String {
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let parts = PARTS.map(|part| directory.join(part));
+        let is_missing = |part: &PathBuf| matches!(part.try_exists(), Ok(false));
+        let missing = spawn_blocking(move || parts.into_iter().find(is_missing));
+        if let Ok(Some(part)) = missing.await {
+            return format!(
+                "{} was deleted or moved: put it back, or start the node with an empty directory to rebuild its replicas",
+                part.display()
+            );
+        }
+    }
 }
 
 fn open_blocking(config: &ServerConfig) -> Result<(Storage, Identity), NodeError> {

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,6 +43,7 @@ pub(super) struct GrpcPorts {
 }
 
 pub(super) struct RunningNode {
+    data_dir: PathBuf,
     storage: Storage,
     raft: Arc<RaftNode>,
     broker: Broker,
@@ -94,6 +96,7 @@ impl RunningNode {
             CancellationToken::new(),
         )?;
         Ok(Self {
+            data_dir: config.storage.data_dir.clone(),
             peer_port: GrpcPort::open(
                 PEER_PORT,
                 peer_server(),
@@ -159,6 +162,7 @@ impl RunningNode {
         tokio::select! {
             reason = failed(self.raft.failure()) => reason,
             reason = failed(self.broker.failure()) => reason,
+            reason = data_directory::until_deleted(&self.data_dir) => reason,
             reason = self.client_port.failure() => reason,
             reason = self.peer_port.failure() => reason,
         }
