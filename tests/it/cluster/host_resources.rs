@@ -115,13 +115,10 @@ async fn replica_does_not_move_to_a_node_without_space() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_stops_when_its_data_directory_disappears() {
-    let cluster = Cluster::start(1).await;
-    let node = cluster.node(ONLY);
+    let mut cluster = Cluster::start(1).await;
+    let node = cluster.node_mut(ONLY);
     let directory = node.data_dir();
     fs::rename(&directory, directory.with_extension("moved")).unwrap();
     node.wait_for_log("was deleted or moved").await;
-    until("it ends", TIMEOUT, async || {
-        (!node.is_running()).then_some(())
-    })
-    .await;
+    assert!(!node.wait_for_end(TIMEOUT).await.success());
 }
