@@ -156,6 +156,7 @@ mod tests {
         #[test]
         fn reports_round_trip(spare_bytes: u64, time_ms: Option<i64>, reached: Vec<u64>) {
             let report = PeerReport {
+                write_delay: Duration::from_millis(1_300),
                 spare_bytes,
                 deletion_time: time_ms.map(Timestamp::from_millis),
                 reached: reached.into_iter().map(NodeId::new).collect(),
