@@ -1,7 +1,7 @@
-//! Keeps a part of the limit of open files for storage, so that connections cannot use it up.
+//! Reserves file descriptors for storage, so that connections cannot exhaust them.
 //!
-//! The kernel gives a new socket the lowest free number. Its number therefore shows how many files are open, whoever has opened
-//! them.
+//! The kernel allocates the lowest unused file descriptor, so the descriptor of a new socket is a lower bound on the number of
+//! open files in the process.
 
 use std::os::fd::AsRawFd;
 use std::sync::atomic::{AtomicU64, Ordering};
