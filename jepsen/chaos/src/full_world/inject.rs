@@ -352,7 +352,8 @@ impl Site {
         Ok((vec![last], what))
     }
 
-    /// Waits until other nodes lead all partitions. The error has the last observation.
+    /// Waits until other nodes lead all partitions of the first description. Topics that are created later need a moment for their
+    /// first leader. The error has the last observation.
     async fn wait_for_takeover(&self, paused: NodeId) -> anyhow::Result<()> {
         let admin = patient_admin(&addresses(self)?.client)?;
         let is_led = |partition: &PartitionDescription| {
@@ -360,12 +361,19 @@ impl Site {
             leader.is_some_and(|leader| leader.node.get() != paused.get())
         };
         let deadline = Instant::now() + TAKEOVER_TIMEOUT;
+        let mut last_group = None;
         loop {
             let reason = match admin.describe_cluster().await {
-                Ok(cluster) => match cluster.partitions.iter().find(|one| !is_led(one)) {
-                    Some(one) => format!("{}/{} has no new leader", one.topic, one.index),
-                    None => return Ok(()),
-                },
+                Ok(cluster) => {
+                    let groups = cluster.partitions.iter().map(|one| one.raft_group);
+                    let last_group = *last_group.get_or_insert_with(|| groups.max());
+                    let mut partitions = cluster.partitions.iter();
+                    match partitions.find(|one| Some(one.raft_group) <= last_group && !is_led(one))
+                    {
+                        Some(one) => format!("{}/{} has no new leader", one.topic, one.index),
+                        None => return Ok(()),
+                    }
+                }
                 Err(error) => format!("the cluster cannot be described: {error}"),
             };
             if Instant::now() >= deadline {

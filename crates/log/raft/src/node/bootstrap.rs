@@ -25,11 +25,10 @@ use crate::type_config::{CommittedLeaderId, Entry, Membership, RaftLogId, TypeCo
 const GREETING_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl RaftNode {
-    /// Ensures that a group gets its first entry, which contains its voters. The preferred leader appends it
-    /// immediately, so that it also becomes the first leader. The other replicas append it only if they hear
-    /// nothing from the preferred leader.
+    /// Ensures that a group gets its first entry, which contains its voters. The [first leader](Self::first_leader) appends it
+    /// immediately. The other replicas append it only if they hear nothing from that one.
     pub(super) fn bootstrap_group(&self, group: Group, replicas: Vec<NodeId>) {
-        let is_preferred = replicas.first() == Some(&self.node);
+        let is_preferred = self.first_leader(&replicas) == Some(self.node);
         let timeout = Duration::from_millis(self.config.birth_patience_ms);
         if group.exclusion.holds() {
             return;
@@ -41,6 +40,12 @@ impl RaftNode {
         });
     }
 
+    /// The preferred leader of a new group, or the next replica if its node is absent.
+    fn first_leader(&self, replicas: &[NodeId]) -> Option<NodeId> {
+        let absent = self.absent_peers();
+        replicas.iter().copied().find(|node| !absent.contains(node))
+    }
+
     /// Like [`Self::open_group`], for a new group whose leaders must have later epochs than this one.
     pub fn open_group_after(
         self: &Arc<Self>,
@@ -48,7 +53,8 @@ impl RaftNode {
         epoch: LeaderEpoch,
     ) -> BoxFuture<'_, Result<Opened, OpenGroupError>> {
         Box::pin(async move {
-            let (id, is_preferred) = (spec.id, spec.replicas.first() == Some(&self.node));
+            let id = spec.id;
+            let is_preferred = self.first_leader(&spec.replicas) == Some(self.node);
             let is_founder = !spec.is_new_member
                 && !self.storage.is_removed(id)
                 && self.stored_stage(id).await?.is_none()
@@ -76,13 +82,11 @@ impl RaftNode {
     /// groups can limit the number of elections in progress.
     pub fn wait_first_leader<'a>(&'a self, spec: &'a GroupSpec) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let can_lead = |node: &NodeId| {
-                *node == self.node
-                    || self
-                        .links
-                        .is_responding(*node, self.config.silence_timeout())
-            };
-            let is_due = !spec.is_new_member && spec.replicas.first().is_some_and(can_lead);
+            let responsive = self.responsive_peers();
+            let can_vote = |node: &&NodeId| **node == self.node || responsive.contains(node);
+            let has_majority =
+                2 * spec.replicas.iter().filter(can_vote).count() > spec.replicas.len();
+            let is_due = !spec.is_new_member && has_majority;
             if let Some(replica) = self.groups.get(spec.id).filter(|_| is_due) {
                 let elected = replica
                     .group()

@@ -1,4 +1,4 @@
-//! Groups whose first leader is permanently lost before it has sent anything.
+//! Groups whose preferred leader is lost before it has sent anything.
 
 use flotilla_types::RaftGroupId;
 use openraft::raft::VoteRequest;
@@ -89,4 +89,28 @@ async fn a_replica_knows_whether_it_hears_a_leader() {
     let left = cluster.partition(0);
     let deserted = async { while hears_leader(left.group()) {} };
     timeout(TIMEOUT, deserted).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_group_does_not_wait_for_a_preferred_leader_that_is_absent() {
+    let mut cluster = Cluster::start_nodes(3).await;
+    cluster.stop(0).await;
+    let lost = NodeId::new(1);
+    for at in [1, 2] {
+        let mut absent = cluster.node(at).watch_absent_peers();
+        let noticed = absent.wait_for(|absent| absent.contains(&lost));
+        timeout(TIMEOUT, noticed).await.unwrap().unwrap();
+    }
+    let new = GroupSpec {
+        id: RaftGroupId::new(2),
+        ..spec()
+    };
+    for at in [1, 2] {
+        let first = cluster.node(at).first_leader(&new.replicas);
+        assert_eq!(first, Some(NodeId::new(2)));
+        cluster.node(at).open_group(new.clone()).await.unwrap();
+    }
+    let partition = cluster.node(2).partition(new.id).unwrap();
+    let led = partition.wait_leadership(|now| now.leader.is_some_and(|leader| leader != lost));
+    assert!(timeout(TIMEOUT, led).await.unwrap().is_some());
 }

@@ -223,7 +223,7 @@ settings! {
     RAFT_BIRTH_PATIENCE_MS: Number = Number::milliseconds(0, HOUR_MS), "raft.birth_patience_ms",
         default Some(&"3000"),
         "Time for which the other replicas of a new Raft group wait until the preferred leader initializes the \
-         group. After that, they initialize it themselves.";
+         group. After that, they initialize it themselves. They do not wait for a node that is down.";
     RAFT_REPLICATION_TIMEOUT_MS: Number = Number::milliseconds(100, HOUR_MS),
         "raft.replication_timeout_ms", default Some(&"5000"),
         "Timeout of a replication request to another node, and the time after which a leader whose entries are not committed \
