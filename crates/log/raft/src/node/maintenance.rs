@@ -14,13 +14,19 @@ const COMPACTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// If a journal write takes longer than this, the disk hangs. Followers cannot detect it, because heartbeats
 /// continue. Therefore the node must stop.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// Idle groups rarely need maintenance, and may be thousands.
+const ROUNDS_PER_IDLE_ROUND: u32 = 4;
 
 impl RaftNode {
     /// Runs until the node is dropped. The disk is monitored by a separate task, because the other tasks may have
     /// to wait for it.
     pub(super) fn start_maintenance(self: &Arc<Self>) {
         self.repeat(|node| async move { node.watch_disk().await });
-        self.repeat(|node| async move { node.maintain_groups().await });
+        let mut round = 0;
+        self.repeat(move |node| {
+            round = (round + 1) % ROUNDS_PER_IDLE_ROUND;
+            async move { node.maintain_groups(round == 0).await }
+        });
         let mut broken_links = BrokenLinks::default();
         self.repeat(move |node| {
             broken_links.check(&node);
@@ -57,10 +63,13 @@ impl RaftNode {
         self.check_clock().await;
     }
 
-    async fn maintain_groups(&self) {
+    async fn maintain_groups(&self, includes_idle: bool) {
         while self.tasks.lock().try_join_next().is_some() {}
         let image_entries = self.config.image_entries;
-        for replica in self.groups.all() {
+        for replica in self
+            .groups
+            .select(|group| includes_idle || !group.is_quiet())
+        {
             let group = replica.group();
             self.end_exclusion(&replica).await;
             if let Some(failure) = group.failure() {

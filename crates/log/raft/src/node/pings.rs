@@ -14,7 +14,7 @@ use crate::peer::{Attendance, Links, PeerLink};
 use crate::replica::GroupTable;
 
 /// Longer than a connection survives without a response.
-const PING_TIMEOUT: Duration = Duration::from_secs(12);
+pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Runs until the link is removed.
 pub(super) async fn keep_pinging(

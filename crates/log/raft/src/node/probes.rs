@@ -12,6 +12,7 @@ use flotilla_types::{Defect, NodeId, Timestamp};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::RaftNode;
+use super::pings::PING_TIMEOUT;
 use crate::peer::{PeerConnection, PeerLink, PeerReport, is_reached_by_others};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -19,8 +20,6 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const OVERTAKEN_BY: Duration = Duration::from_secs(3);
 /// One lost probe may be a fault of its connection alone.
 const LOST_PROBES_MAX: u32 = 2;
-/// Longer than a connection survives without a response.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(12);
 /// A node that starts or stops is reached by only some of the others for less than this.
 const BROKEN_FOR_MIN: Duration = Duration::from_secs(5);
 const CONDITION: &str = "link-broken";
@@ -82,7 +81,7 @@ async fn probe_until_lost(
     connection.wait_up().await;
     while let Some(body) = node.upgrade().map(|node| node.own_report().encode()) {
         let sent_at = Instant::now();
-        let answered = async { connection.ping(body).await?.within(PROBE_TIMEOUT).await };
+        let answered = async { connection.ping(body).await?.within(PING_TIMEOUT).await };
         let is_lost = tokio::select! {
             biased;
             response = answered => match response {

@@ -44,6 +44,7 @@ async fn run(node: Weak<RaftNode>, idle_timeout: Duration, recent_writes: Recent
         idle_since: BTreeMap::new(),
         recent_writes,
         claimed_at: Instant::now(),
+        settled_with: None,
     };
     loop {
         rounds.tick().await;
@@ -60,6 +61,9 @@ struct Watch {
     recent_writes: RecentWrites,
     /// When the claims of all idle groups were last repeated.
     claimed_at: Instant,
+    /// The reachable peers of the last round, if it left nothing to do for idle groups. While they are the same, only the rounds
+    /// that repeat the claims examine idle groups.
+    settled_with: Option<Vec<NodeId>>,
 }
 
 /// A claim that is being sent.
@@ -80,9 +84,15 @@ impl Watch {
             self.idle_since.retain(|id, _| groups.get(*id).is_some());
             self.recent_writes.retain(|id| groups.get(id).is_some());
         }
-        let (reachable, now) = (node.responsive_peers(), Instant::now());
-        let (mut pending, mut waking) = (Vec::new(), Vec::new());
-        for replica in node.groups.all() {
+        let reachable = node.responsive_peers();
+        let examines_idle = claims_anew || self.settled_with.as_ref() != Some(&reachable);
+        let now = Instant::now();
+        let mut pending = Vec::new();
+        let mut waking = Vec::new();
+        for replica in node
+            .groups
+            .select(|group| examines_idle || !group.is_quiet())
+        {
             let group = replica.group();
             if group.id == RaftGroupId::METADATA {
                 continue;
@@ -119,6 +129,7 @@ impl Watch {
             }
         }
         waking.extend(claim_all(node, pending).await);
+        self.settled_with = waking.is_empty().then_some(reachable);
         // The next claims must not wait, because only they reduce the load. A later round finds the remaining groups again.
         let _ = timeout(ROUND, wake_leaders(waking)).await;
     }

@@ -112,6 +112,13 @@ impl GroupTable {
     }
 
     pub(crate) fn all(&self) -> Vec<Replica> {
-        self.replicas.read().values().cloned().collect()
+        self.select(|_| true)
+    }
+
+    /// `accept` runs under the lock of the table.
+    pub(crate) fn select(&self, accept: impl Fn(&Group) -> bool) -> Vec<Replica> {
+        let replicas = self.replicas.read();
+        let accepted = replicas.values().filter(|replica| accept(replica.group()));
+        accepted.cloned().collect()
     }
 }
