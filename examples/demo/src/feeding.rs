@@ -9,8 +9,9 @@ use flotilla_client::{
     TopicDescription, TopicName,
 };
 use flotilla_types::partition_of_key;
-use futures::future::{join, try_join_all};
+use futures::future::join;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::input::Input;
@@ -58,20 +59,23 @@ pub(crate) async fn feed(
     let begun = Instant::now();
     let producer = client.producer(ProducerConfig::default())?;
     let shares = distribute(&input, topic.partitions.len());
-    let lanes = topic
-        .partitions
-        .iter()
-        .zip(shares)
-        .map(|(partition, numbers)| {
-            let lane = PartitionLoad {
-                partition: partition.index,
-                topic: &topic.name,
-                input: &input,
-                acknowledged: &acknowledged,
-            };
-            lane.feed(&producer, numbers)
-        });
-    let partitions = try_join_all(lanes).await?;
+    // Within one task, the first partition would use all its time, and the others would wait for their turn.
+    let mut loads = JoinSet::new();
+    for (partition, numbers) in topic.partitions.iter().zip(shares) {
+        let load = PartitionLoad {
+            partition: partition.index,
+            topic: topic.name.clone(),
+            input: Arc::clone(&input),
+            acknowledged: acknowledged.clone(),
+        };
+        let producer = producer.clone();
+        loads.spawn(async move { (load.partition, load.feed(&producer, numbers).await) });
+    }
+    let mut partitions = vec![Vec::new(); topic.partitions.len()];
+    while let Some(ended) = loads.join_next().await {
+        let (partition, stored) = ended?;
+        partitions[partition.get() as usize] = stored?;
+    }
     let elapsed = begun.elapsed();
     producer.close().await?;
     Ok(Feeding {
@@ -91,14 +95,14 @@ fn distribute(input: &Input, partition_count: usize) -> Vec<Vec<usize>> {
 }
 
 /// The data that is needed to send the records of one partition.
-struct PartitionLoad<'a> {
+struct PartitionLoad {
     partition: PartitionIndex,
-    topic: &'a TopicName,
-    input: &'a Input,
-    acknowledged: &'a watch::Sender<usize>,
+    topic: TopicName,
+    input: Arc<Input>,
+    acknowledged: watch::Sender<usize>,
 }
 
-impl PartitionLoad<'_> {
+impl PartitionLoad {
     async fn feed(self, producer: &Producer, numbers: Vec<usize>) -> anyhow::Result<Vec<Stored>> {
         let (queue, open) = mpsc::channel(OPEN_MAX);
         let (sent, settled) = join(self.send(producer, numbers, queue), self.settle(open)).await;
