@@ -23,31 +23,16 @@ const CONDITION: &str = "clock-jumped";
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
-    let stored = node.raft.stored_deletion_clock().await;
-    let stored = stored.unwrap_or_else(|error| {
-        tracing::warn!(error = %ErrorChain(&error), "cannot read the time of the last run; trusting the clock");
-        None
-    });
-    let uncertain_for = match stored {
-        Some(_) => UNCERTAIN_FOR,
-        None => NEW_NODE_UNCERTAIN_FOR,
-    };
+    let uncertain_for = start(&node).await;
     let mut joined_at = None;
     let mut suspension = Suspension::from_now();
-    node.deletion_clock.start(node.now_at_least(), stored);
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut stored: Option<(Instant, Duration)> = None;
     while node.stop.run_until_cancelled(ticks.tick()).await.is_some() {
         let now = node.now_at_least();
-        let jump_ms = node.deletion_clock.observe(now);
-        if jump_ms < 0 && stored.is_some_and(|(_, lag)| lag >= REPORTED_LAG_MIN) {
-            report_undone(&node);
-        }
-        if jump_ms > 0 {
-            let suspended_ms = suspension.take().as_millis() as i64;
-            node.deletion_clock.note_passed(suspended_ms.min(jump_ms));
-        }
+        let was_held = stored.is_some_and(|(_, lag)| lag >= REPORTED_LAG_MIN);
+        observe(&node, now, was_held, &mut suspension);
         if *node.joined.borrow() && node.agreed_time.is_agreed() {
             joined_at.get_or_insert_with(Instant::now);
         }
@@ -60,6 +45,32 @@ pub(crate) async fn run(node: Arc<Node>) {
             node.raft
                 .note_deletion_clock(node.deletion_clock.encode(now));
         }
+    }
+}
+
+/// Continues the clock of the last run. Returns for how long the node prefers the word of the others.
+async fn start(node: &Node) -> Duration {
+    let last_run = node.raft.stored_deletion_clock().await;
+    let last_run = last_run.unwrap_or_else(|error| {
+        tracing::warn!(error = %ErrorChain(&error), "cannot read the time of the last run; trusting the clock");
+        None
+    });
+    let uncertain_for = match last_run {
+        Some(_) => UNCERTAIN_FOR,
+        None => NEW_NODE_UNCERTAIN_FOR,
+    };
+    node.deletion_clock.start(node.now_at_least(), last_run);
+    uncertain_for
+}
+
+fn observe(node: &Node, now: Timestamp, was_held: bool, suspension: &mut Suspension) {
+    let jump_ms = node.deletion_clock.observe(now);
+    if jump_ms < 0 && was_held {
+        report_undone(node);
+    }
+    if jump_ms > 0 {
+        let suspended_ms = suspension.take().as_millis() as i64;
+        node.deletion_clock.note_passed(suspended_ms.min(jump_ms));
     }
 }
 
