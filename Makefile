@@ -469,7 +469,7 @@ chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
 
 # The binary with defects is copied to another directory, and the normal one is built again, to prevent accidental use.
 .PHONY: chaos-defects
-chaos-defects: deps ## Check that chaos detects 10 planted defects in real nodes, in 20 minutes (needs root)
+chaos-defects: deps ## Check that chaos detects 12 planted defects in real nodes, in 25 minutes (needs root)
 	@.ci/deps e2fsprogs xfsprogs postgresql
 	@.ci/timed "build with defects" $(BUILD_OPTIMISED) flotilla --features planted-defects
 	@mkdir -p $(CACHE)/chaos-defects && cp $(OPTIMISED)/flotilla $(CACHE)/chaos-defects/flotilla

@@ -26,15 +26,15 @@ pub(crate) struct DefectsArguments {
 pub(crate) fn run(arguments: &DefectsArguments) -> anyhow::Result<ExitCode> {
     for name in &arguments.names {
         anyhow::ensure!(
-            Defect::parse(name).is_some(),
+            names().any(|known| known == name),
             "there is no defect {name:?}; there are {}",
             names().collect::<Vec<_>>().join(", ")
         );
     }
-    let chosen = |defect: &&Defect| {
+    let chosen = |defect: &Defect| {
         arguments.names.is_empty() || arguments.names.iter().any(|name| name == defect.name())
     };
-    let chosen: Vec<_> = Defect::ALL.iter().filter(chosen).copied().collect();
+    let chosen: Vec<_> = simulated().filter(chosen).collect();
     let mut missed = Vec::new();
     for defect in &chosen {
         if !is_noticed(*defect, arguments)? {
@@ -107,6 +107,8 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         }
         // The other nodes refuse a node that has skipped its admission.
         Defect::FormClusterAlone => &["stopped"],
+        // The simulation has neither processor time nor output. Only real nodes show these.
+        Defect::KeepStarvedLeader | Defect::BlockOnLog => &[],
     }
 }
 
@@ -144,8 +146,13 @@ fn faulty_ms(defect: Defect, usual_ms: u64) -> u64 {
     }
 }
 
+fn simulated() -> impl Iterator<Item = Defect> {
+    let all = Defect::ALL.iter().copied();
+    all.filter(|defect| !signs(*defect).is_empty())
+}
+
 fn names() -> impl Iterator<Item = &'static str> {
-    Defect::ALL.iter().map(|defect| defect.name())
+    simulated().map(Defect::name)
 }
 
 fn is_noticed(defect: Defect, arguments: &DefectsArguments) -> anyhow::Result<bool> {

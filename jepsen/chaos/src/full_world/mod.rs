@@ -166,7 +166,7 @@ impl FullWorld {
             node_count,
             kinds: possible_kinds(disks, options, node_count),
             has_images: disks != DiskKind::Directory,
-            site: AsyncMutex::new(Site::new(cluster, directory.path().join("copies"))),
+            site: AsyncMutex::new(Site::new(cluster, seed, directory.path().join("copies"))),
             _directory: directory,
         };
         let mut site = world.site.lock().await;

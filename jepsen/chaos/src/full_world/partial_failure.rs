@@ -56,7 +56,9 @@ pub(super) async fn inject(
     site: &mut Site,
     leader: NodeId,
 ) -> anyhow::Result<(Vec<NodeId>, String)> {
-    let impairment = IMPAIRMENTS[site.count_of(FaultKind::PartialFailure) % IMPAIRMENTS.len()];
+    let first = site.seed as usize % IMPAIRMENTS.len();
+    let impairment =
+        IMPAIRMENTS[(first + site.count_of(FaultKind::PartialFailure)) % IMPAIRMENTS.len()];
     let client = Client::unconnected(ClientConfig::new(addresses(site)?.client))?;
     let topic = TopicName::parse(TOPIC)?;
     let new = NewTopic::new(topic.clone()).partitions(PARTITIONS);
@@ -72,8 +74,12 @@ pub(super) async fn inject(
     };
     let seconds = begun_at.elapsed().as_secs_f64();
     heal(site)?;
-    applied?;
     let what = format!("{impairment:?}, while {} led most", leader.name());
+    // Nodes must start and stop without a reader of their output.
+    if let (Impairment::StalledOutput, Err(error)) = (impairment, &applied) {
+        site.breaches.push(format!("{what}: {error:#}"));
+    }
+    applied?;
     match written {
         Ok(written) => written?,
         Err(_) => site.breaches.push(format!(

@@ -33,6 +33,7 @@ const FIGURES: [(&str, &str); 4] = [
 
 pub(super) struct Site {
     pub(super) cluster: Cluster,
+    pub(super) seed: u64,
     /// The node in each seat.
     pub(super) seats: Vec<NodeId>,
     pub(super) active: Vec<ActiveFault>,
@@ -66,10 +67,11 @@ pub(super) struct ActiveFault {
 }
 
 impl Site {
-    pub(super) fn new(cluster: Cluster, copies: PathBuf) -> Self {
+    pub(super) fn new(cluster: Cluster, seed: u64, copies: PathBuf) -> Self {
         Self {
             seats: cluster.ids(),
             cluster,
+            seed,
             active: Vec::new(),
             begun: Vec::new(),
             repairs: Vec::new(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use flotilla_types::Defect;
 use parking_lot::{Condvar, Mutex};
 
 /// Maximum size of the lines that wait.
@@ -81,6 +82,9 @@ impl LogQueue {
 
 impl Write for &LogQueue {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if Defect::BlockOnLog.is_planted() {
+            return io::stderr().write(line);
+        }
         let mut state = self.state.lock();
         if state.queued.len() < QUEUED_BYTES_MAX {
             state.queued.extend_from_slice(line);
