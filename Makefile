@@ -507,8 +507,8 @@ sim-transactions: ## Simulate transactions and conditional appends, from 1,500 s
 	@$(MAKE) sim SIM_ARGS="--scenario transactions $(SIM_ARGS)"
 
 .PHONY: sim-archive
-sim-archive: deps ## Simulate an archive whose store is slow, loses responses, refuses requests and corrupts, from 1,500 seeds (SEEDS=)
-	@FLOTILLA_ARCHIVE_SEEDS=$(or $(SEEDS),1500) $(TEST) --lib -- --nocapture archive_has_no_gap
+sim-archive: deps ## Simulate an archive whose store is slow, loses responses, refuses requests, corrupts and loses objects, from 1,500 seeds (SEEDS=)
+	@FLOTILLA_ARCHIVE_SEEDS=$(or $(SEEDS),1500) $(TEST) --lib -- --nocapture archive_has_no_gap records_leave_the_disks_only
 
 .PHONY: sim-short
 sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in 2 minutes

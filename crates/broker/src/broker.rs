@@ -186,6 +186,15 @@ impl Broker {
         move || node.deletion_time().get()
     }
 
+    /// Waits until the cluster is retired by a takeover, or until it is not.
+    pub async fn until_retired(&self, is_retired: bool) {
+        let mut state = self.node.watch_state();
+        // The sender lives in the node.
+        let _ = state
+            .wait_for(|state| state.is_retired() == is_retired)
+            .await;
+    }
+
     /// The number of partitions of the topic with scheduled messages. 0 until the first message is scheduled.
     pub fn watch_schedule(&self) -> watch::Receiver<u32> {
         let mut state = self.node.watch_state();

@@ -30,6 +30,7 @@ mod local;
 mod registry;
 mod serving;
 
+pub use self::core::archive::RETIRED_CONDITION;
 pub use crate::api::cluster::NodeReporter;
 pub use crate::broker::Broker;
 pub use crate::core::auth::{AuthConfig, BootstrapKey};

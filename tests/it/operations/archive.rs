@@ -14,7 +14,9 @@ use flotilla_harness::condition::until;
 use flotilla_harness::endpoint::{Endpoint, Received};
 use flotilla_harness::phase::phase;
 use flotilla_protocol::v1::archive_client::ArchiveClient;
-use flotilla_protocol::v1::{ArchivedPartition, DescribeArchiveRequest, DescribeArchiveResponse};
+use flotilla_protocol::v1::{
+    ArchiveState, ArchivedPartition, DescribeArchiveRequest, DescribeArchiveResponse,
+};
 use tempfile::TempDir;
 
 use super::backup::{run, write};
@@ -293,4 +295,138 @@ async fn tiered_topic_is_read_from_the_archive() {
         one.start_offset == 600
     })
     .await;
+}
+
+/// Starts a node whose topic `orders` has two records, which have left the disks.
+async fn start_with_offloaded(archive: &Path) -> (Cluster, Client) {
+    let cluster = start(1, archive).await;
+    command(
+        &cluster,
+        "topic create orders --config local_retention_ms=0",
+    )
+    .await;
+    let client = cluster.client().await;
+    publish(&client, vec![order("first"), order("second")]).await;
+    wait_for_partition(&cluster, "the records have left the disks", |orders| {
+        orders.local_start_offset == 2
+    })
+    .await;
+    (cluster, client)
+}
+
+async fn wait_for_problem(cluster: &Cluster, text: &str) {
+    let is_named = |status: &DescribeArchiveResponse| {
+        status.problems.iter().any(|problem| problem.contains(text))
+    };
+    wait_for_archive(cluster, text, is_named).await;
+}
+
+async fn wait_until_current(cluster: &Cluster) {
+    wait_for_archive(cluster, "it is current", |status| {
+        status.state() == ArchiveState::Current
+    })
+    .await;
+}
+
+/// Goal: a cluster whose archive was taken over can only be read and sends no webhooks, until an operator takes the archive back.
+#[tokio::test(flavor = "multi_thread")]
+async fn takeover_retires_the_old_cluster() {
+    let directory = TempDir::new().unwrap();
+    let archive = directory.path();
+    let (mut old, client) = start_with_offloaded(archive).await;
+    let endpoint = Endpoint::accepting().await;
+    let hook = subscription("hook", &name("orders"), &endpoint, &[]);
+    client.admin().create_subscription(hook).await.unwrap();
+    old.kill_all();
+    let new = start(1, archive).await;
+    run(&new, "restore --take-over --from", archive, 0).await;
+    old.start_all().await;
+    wait_for_problem(&old, "retired").await;
+
+    let client = &old.client().await;
+    let refused = client
+        .publish(vec![Publication::new(order("late"))])
+        .await
+        .remove(0);
+    assert!(refused.unwrap_err().to_string().contains("retired"));
+    assert_eq!(
+        offsets_and_values(client, "orders").await,
+        ["0 first", "1 second"]
+    );
+    old.nodes()[0].wait_for_log("cluster-retired").await;
+
+    phase("the takeover was a mistake");
+    command(&old, "archive claim").await;
+    wait_until_current(&old).await;
+    wait_for_problem(&new, "retired").await;
+    publish(client, vec![order("third")]).await;
+    let is_delivered = || {
+        endpoint
+            .received()
+            .iter()
+            .any(|received| received.text() == "third")
+    };
+    until("deliveries go on", TIMEOUT, async || {
+        is_delivered().then_some(())
+    })
+    .await;
+}
+
+/// Goal: the deletion of a tiered topic is undone with its last records, which stay in the archive, even for two topics at once.
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_tiered_topic_is_restored_without_loading_it() {
+    let directory = TempDir::new().unwrap();
+    let archive = directory.path();
+    let (cluster, client) = start_with_offloaded(archive).await;
+    command(&cluster, "topic create other").await;
+    publish(&client, vec![order("last")]).await;
+    until("both are deleted in the archive", TIMEOUT, async || {
+        for topic in ["orders", "other"] {
+            let _ = client.admin().delete_topic(&name(topic)).await;
+        }
+        let listed = run(&cluster, "archive deleted-topics --from", archive, 0).await;
+        (listed.contains("orders") && listed.contains("other")).then_some(())
+    })
+    .await;
+
+    run(
+        &cluster,
+        "restore --topic orders --topic other --from",
+        archive,
+        0,
+    )
+    .await;
+    let client = &cluster.client().await;
+    assert_eq!(
+        offsets_and_values(client, "orders").await,
+        ["0 first", "1 second", "2 last"]
+    );
+    client.admin().describe_topic(&name("other")).await.unwrap();
+    wait_for_partition(&cluster, "the records are only in the archive", |orders| {
+        orders.local_start_offset == 3
+    })
+    .await;
+    let listed = run(&cluster, "archive points --from", archive, 0).await;
+    assert!(listed.contains("complete"), "{listed}");
+}
+
+/// Goal: the loss of all points stays visible through a restart, until an operator acknowledges it.
+#[tokio::test(flavor = "multi_thread")]
+async fn emptied_archive_is_reported_until_it_is_acknowledged() {
+    let directory = TempDir::new().unwrap();
+    let archive = &directory.path().join("archive");
+    let mut cluster = start(1, archive).await;
+    create(&cluster.client().await, &name("orders"), 1, 1).await;
+    wait_for_point(&cluster).await;
+    cluster.kill_all();
+    fs::remove_dir_all(archive).unwrap();
+    for _ in 0..2 {
+        cluster.start_all().await;
+        wait_for_point(&cluster).await;
+        wait_for_problem(&cluster, "were gone").await;
+        cluster.kill_all();
+    }
+    cluster.start_all().await;
+    command(&cluster, "archive acknowledge").await;
+    wait_until_current(&cluster).await;
 }

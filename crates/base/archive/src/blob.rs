@@ -87,11 +87,22 @@ impl NewObject {
     }
 }
 
-/// The number that [`NewObject::new`] was given. `None` for the keys of other programs.
-pub(crate) fn first_point_of(key: &str) -> Option<u64> {
-    let (point, id) = key.split_once('/')?.1.split_once('-')?;
-    let is_ours = point.len() == 12 && id.len() == 16 && u64::from_str_radix(id, 16).is_ok();
-    point.parse().ok().filter(|_| is_ours)
+/// The parts of a key from [`NewObject::new`].
+pub(crate) struct ObjectName {
+    pub(crate) point: u64,
+    pub(crate) id: u64,
+}
+
+impl ObjectName {
+    /// `None` for the keys of other programs.
+    pub(crate) fn parse(key: &str) -> Option<Self> {
+        let (point, id) = key.split_once('/')?.1.split_once('-')?;
+        let name = Self {
+            point: point.parse().ok()?,
+            id: u64::from_str_radix(id, 16).ok()?,
+        };
+        (point.len() == 12 && id.len() == 16).then_some(name)
+    }
 }
 
 /// The verified and decompressed content.

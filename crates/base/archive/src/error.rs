@@ -9,6 +9,16 @@ pub enum ArchiveError {
         "the store refuses access: check the credentials, and their rights to read, write, list and delete ({0})"
     )]
     Denied(String),
+    #[error("the store refuses requests, because the clock of this machine is wrong: correct it")]
+    WrongClock,
+    #[error(
+        "the store ignores If-None-Match, which keeps two clusters apart: use one with conditional writes"
+    )]
+    NoConditionalWrites,
+    #[error("archive.url and `flotilla backup` cannot share a location: use an empty one")]
+    SharedLocation,
+    #[error("it has no recovery point of this cluster: all nodes must reach the same archive")]
+    NoOwnPoint,
     #[error("the bucket does not exist: create it, or correct the URL")]
     NoBucket,
     #[error("the store is unavailable: {0}")]
@@ -55,6 +65,14 @@ impl ArchiveError {
     /// Whether the store works, but an object does not have what was written.
     pub const fn is_loss(&self) -> bool {
         matches!(self, Self::Missing { .. } | Self::Damaged { .. })
+    }
+
+    /// The object of such a loss.
+    pub fn lost_key(&self) -> Option<&str> {
+        match self {
+            Self::Missing { key } | Self::Damaged { key, .. } => Some(key),
+            _ => None,
+        }
     }
 }
 

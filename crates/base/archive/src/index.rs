@@ -1,9 +1,11 @@
 //! The index of a partition: extents in the order of their offsets. Older ones are in pages, so that a point stays small.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use flotilla_protocol::internal::v1::IndexPage;
 use flotilla_protocol::v1::PartitionCut;
-use flotilla_types::PartitionId;
+use flotilla_types::{PartitionId, PartitionIndex, TopicId};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 
@@ -15,6 +17,7 @@ const INLINE_EXTENTS_MAX: usize = if cfg!(test) { 2 } else { 16 };
 const PAGE_EXTENTS_MAX: usize = if cfg!(test) { 4 } else { 1_024 };
 
 /// An index that is changed for the point with this number.
+#[derive(Clone)]
 pub(crate) struct Index<'a> {
     pub(crate) store: &'a ArchiveStore,
     pub(crate) point: u64,
@@ -45,8 +48,10 @@ impl Index<'_> {
             if last.start_offset >= end {
                 continue;
             }
-            if is_page(&last) {
-                self.entries.extend(expand(self.store, &last).await?);
+            if is_page(&last)
+                && let Some(extents) = self.unless_lost(&last).await?
+            {
+                self.entries.extend(extents);
             } else {
                 last.end_offset = end;
                 self.entries.push(last);
@@ -91,6 +96,21 @@ impl Index<'_> {
         Ok(())
     }
 
+    /// Adds the entries that follow. No extent may precede a page.
+    pub(crate) async fn append(&mut self, later: Vec<Extent>) -> Result<(), ArchiveError> {
+        if later.first().is_some_and(is_page) {
+            let inline = self
+                .entries
+                .split_off(self.entries.partition_point(is_page));
+            for extents in inline.chunks(PAGE_EXTENTS_MAX) {
+                let page = self.write_page(extents).await?;
+                self.entries.push(page);
+            }
+        }
+        self.entries.extend(later);
+        Ok(())
+    }
+
     /// The extents of a page. A lost one stays in the index for the sweep to report, and does not hold up newer records.
     async fn unless_lost(&self, page: &Extent) -> Result<Option<Vec<Extent>>, ArchiveError> {
         match expand(self.store, page).await {
@@ -132,6 +152,27 @@ pub fn saved_in(point: &Point, id: PartitionId) -> Option<&SavedPartition> {
         .get(id.index.get() as usize)
 }
 
+/// In the order of their IDs.
+pub fn saved_partitions(point: &Point) -> impl Iterator<Item = (PartitionId, &SavedPartition)> {
+    point.topics.iter().flat_map(|(topic, saved)| {
+        let id = |index| PartitionId {
+            topic: TopicId::new(*topic),
+            index: PartitionIndex::new(index),
+        };
+        (0..).map(id).zip(&saved.partitions)
+    })
+}
+
+/// The size of the records, before compression.
+pub fn saved_bytes(partition: &SavedPartition) -> u64 {
+    partition.index.iter().map(|entry| entry.bytes).sum()
+}
+
+pub(crate) fn overlapping<'a>(entries: &'a [Extent], offsets: &Range<u64>) -> &'a [Extent] {
+    let entries = &entries[entries.partition_point(|one| one.end_offset <= offsets.start)..];
+    &entries[..entries.partition_point(|one| one.start_offset < offsets.end)]
+}
+
 /// The offset below which no later point has other records: all transactions there had ended.
 pub fn final_end(partition: &SavedPartition) -> u64 {
     partition.cut.as_ref().map_or(0, stable_end)
@@ -171,6 +212,11 @@ pub(crate) async fn expand(
 pub(crate) fn decode_page(page: &Extent, bytes: &Bytes) -> Result<Vec<Extent>, ArchiveError> {
     let mut extents = IndexPage::from_bytes(bytes).unwrap_or_default().extents;
     drop_below(&mut extents, page.start_offset);
+    // A page is shortened while it is lost.
+    extents.retain(|extent| extent.start_offset < page.end_offset);
+    if let Some(last) = extents.last_mut() {
+        last.end_offset = last.end_offset.min(page.end_offset);
+    }
     if extents.is_empty() || !covers(&extents, page.start_offset, page.end_offset) {
         let key = page.blob.as_ref().map_or("", |blob| &blob.key);
         return Err(ArchiveError::damaged(key, "its offsets have a hole"));

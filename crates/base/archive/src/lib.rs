@@ -1,7 +1,7 @@
 //! Backups in a bucket or a directory. One format serves continuous backup, tiered storage and `flotilla backup`.
 //!
 //! ```text
-//!   points/N ──┬──► metadata/…
+//!   points/N ──┬──► metadata/…                         the metadata, and the base of a point that is a patch
 //!              └──► for each partition: index/… (pages) ──► records/…
 //!                                       records/…           objects of this partition
 //!                                       packs/…             objects that quiet partitions share
@@ -17,27 +17,30 @@
 
 mod blob;
 mod block;
-mod credentials;
+mod checks;
 mod error;
 mod index;
 pub mod limits;
-mod location;
 pub mod points;
 mod reader;
+mod source;
 mod store;
-mod sweep;
 #[cfg(test)]
 mod tests;
 mod writer;
 
 pub use blob::read_blob;
 pub use block::{ArchivedBatch, read_extent};
-pub use credentials::ArchiveCredentials;
+pub use checks::{
+    Scrubbed, compare, confirm, find_absent, find_lost_base, includes, is_mended, partition_of,
+    scrub_next, sweep,
+};
 pub use error::ArchiveError;
-pub use flotilla_protocol::internal::v1::{Extent, Point, SavedPartition, SavedTopic};
-pub use index::{extents, final_end, saved_in};
-pub use location::ArchiveLocation;
+pub use flotilla_protocol::internal::v1::{
+    Damage, Extent, Point, PointReference, SavedPartition, SavedTopic, ScrubPosition,
+};
+pub use index::{extents, final_end, saved_bytes, saved_in, saved_partitions};
 pub use reader::Reader;
-pub use store::ArchiveStore;
-pub use sweep::{Absent, find_absent, sweep};
-pub use writer::{Round, Source, Writer, WriterConfig};
+pub use source::Source;
+pub use store::{ArchiveCredentials, ArchiveLocation, ArchiveStore};
+pub use writer::{Round, Writer, WriterConfig, partitions_of};

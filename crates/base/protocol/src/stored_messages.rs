@@ -24,6 +24,7 @@ as_bytes!(
     crate::internal::v1::HistoryPoint,
     crate::internal::v1::IndexPage,
     crate::internal::v1::Point,
+    crate::internal::v1::PointPatch,
     v1::ConnectorOffset,
     v1::ConnectorState,
     v1::DiagnoseConnectorResponse,

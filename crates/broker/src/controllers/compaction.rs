@@ -12,6 +12,7 @@ use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, g
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::controllers::retention::{STEP_TIMEOUT, led_partitions};
+use crate::core::archive::{numbers, owner_of};
 use crate::core::node::Node;
 use crate::core::parts::RecordRoom;
 
@@ -108,7 +109,7 @@ impl Compactor {
 
     async fn compact(&mut self, id: PartitionId, partition: &Partition, config: &TopicConfig) {
         let group = partition.raft_group();
-        if !self.has_room(partition) {
+        if !self.has_room(id, partition).await {
             return;
         }
         self.delete_expired(id, partition, config).await;
@@ -142,8 +143,11 @@ impl Compactor {
     }
 
     /// Whether there is space for everything that the compaction may leave. The old log is deleted only when it has ended.
-    fn has_room(&mut self, partition: &Partition) -> bool {
-        let needed_bytes = partition.compaction_bytes_left();
+    async fn has_room(&mut self, id: PartitionId, partition: &Partition) -> bool {
+        let Some(archived_bytes) = self.archived_bytes(id, partition).await else {
+            return false;
+        };
+        let needed_bytes = partition.compaction_bytes_left() + archived_bytes;
         let is_free = self.node.room() == RecordRoom::Free;
         let group = partition.raft_group();
         if is_free && self.node.raft.has_room_for(needed_bytes) {
@@ -154,6 +158,23 @@ impl Compactor {
             tracing::warn!(%group, needed_bytes, "a partition is not compacted, because that may need more disk space than there is: free some, or move partitions to other nodes");
         }
         false
+    }
+
+    /// The size of the records that the compaction brings back to the disks. `None` if the archive cannot be read, which tiering
+    /// reports.
+    async fn archived_bytes(&self, id: PartitionId, partition: &Partition) -> Option<u64> {
+        let offloaded = numbers(&partition.offloaded());
+        if offloaded.is_empty() {
+            return Some(0);
+        }
+        let owner = owner_of(&self.node.state());
+        let bytes = self
+            .node
+            .archive
+            .as_ref()?
+            .reader
+            .bytes(&owner, id, offloaded);
+        timeout(STEP_TIMEOUT, bytes).await.ok()?.ok()
     }
 
     /// Deletes records that are too old to be read, also those between two checkpoints. The compaction would copy them.

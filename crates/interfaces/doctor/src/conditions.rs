@@ -33,6 +33,12 @@ const KINDS: &[Kind] = &[
         command: "flotilla archive status",
     },
     Kind {
+        code: "cluster-retired",
+        severity: Severity::Critical,
+        advice: "move the clients to the cluster that has taken the archive over: see \"Archive\" in the runbooks",
+        command: "flotilla archive status",
+    },
+    Kind {
         code: "tiering-stopped",
         severity: Severity::Warning,
         advice: "remove the cause before the disks fill, because records stay local until they are archived: see \"Archive\" in the runbooks",

@@ -1,12 +1,15 @@
-//! `archive status`, and the lines about the archive in `topic describe`.
+//! The commands of `archive`, and the lines about the archive in `topic describe`.
 
 use clap::Subcommand;
 use flotilla_api_json::ArchiveBody;
 use flotilla_client::admin::{ArchiveDescription, ArchiveState};
+use flotilla_client::internal::backups::{ArchiveAction, Backups, ControlArchiveRequest};
 
+use crate::backup::listing::{self, PointsArgs, SourceArgs};
 use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash, time_text_in_seconds};
+use crate::prompt::{Confirmation, Prompt};
 use crate::{Exit, Output};
 
 #[derive(Clone, Debug, Subcommand)]
@@ -17,14 +20,55 @@ pub enum ArchiveCommand {
         #[arg(long)]
         check: bool,
     },
+    /// List the recovery points in an archive; needs no cluster
+    Points(PointsArgs),
+    /// List the deleted topics that `restore --topic` can bring back; needs no cluster
+    DeletedTopics(SourceArgs),
+    /// Let the cluster look for missing objects now, and copy again what its disks have
+    Check,
+    /// Make this cluster the writer of its archive again, after it has met a copy of itself or was retired
+    Claim(Confirmation),
+    /// Accept that earlier recovery points are lost
+    Acknowledge,
 }
 
 pub(crate) async fn run(
     command: ArchiveCommand,
     context: Context<'_>,
 ) -> Result<Exit, CommandError> {
+    let (action, done) = match command {
+        ArchiveCommand::Status { check } => return status(check, context).await,
+        ArchiveCommand::Points(args) => return listing::points(args, context).await,
+        ArchiveCommand::DeletedTopics(args) => return listing::deleted_topics(args, context).await,
+        ArchiveCommand::Check => (
+            ArchiveAction::Check,
+            "the check has begun: `archive status` shows what it finds",
+        ),
+        ArchiveCommand::Acknowledge => (ArchiveAction::Acknowledge, "no loss is reported any more"),
+        ArchiveCommand::Claim(confirmation) => {
+            let question = "Stop any other cluster from writing to the archive, and pass over its points (y/n)";
+            let prompt = Prompt::new(context.user.as_deref_mut(), context.output);
+            if !confirmation.is_given(question, prompt).await? {
+                return Ok(Exit::Done);
+            }
+            (
+                ArchiveAction::Claim,
+                "this cluster writes the next point: `archive status` shows it",
+            )
+        }
+    };
+    let request = ControlArchiveRequest {
+        action: action.into(),
+    };
+    let backups = Backups::new(&context.global.admin().await?);
+    let controlled = backups.call(&request).await;
+    controlled.map_err(CommandError::cluster("control the archive"))?;
+    context.output.note(done);
+    Ok(Exit::Done)
+}
+
+async fn status(check: bool, context: Context<'_>) -> Result<Exit, CommandError> {
     let Context { global, output, .. } = context;
-    let ArchiveCommand::Status { check } = command;
     let archive = global.admin().await?.describe_archive(None).await;
     let archive = archive.map_err(CommandError::cluster("describe the archive"))?;
     match global.output {

@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 
 use self::cache::Cache;
 use self::download::Download;
-use crate::index::{decode_page, final_end, is_page, saved_in};
+use crate::index::{decode_page, final_end, is_page, overlapping, saved_in};
+use crate::points::Owner;
 use crate::{ArchiveError, ArchiveStore, ArchivedBatch, Extent, Point, block, points};
 
 /// Number of extents that are downloaded ahead of a reader.
@@ -45,39 +46,51 @@ impl Reader {
         }
     }
 
-    /// A recent point of the cluster `origin`. If it is not `sufficient`, it is the last one.
+    /// A recent point of this cluster. If it is not `sufficient`, it is the last one.
     pub async fn point(
         &self,
-        origin: u64,
+        owner: &Owner,
         sufficient: impl Fn(&Point) -> bool,
     ) -> Result<Arc<Point>, ArchiveError> {
-        let known = self.head(POINT_AGE_MAX).wait().await?;
-        let point = match known.filter(|known| known.origin == origin && sufficient(known)) {
+        let known = self.head(owner, POINT_AGE_MAX).wait().await?;
+        let point = match known.filter(|known| owner.has_written(known) && sufficient(known)) {
             Some(known) => Some(known),
-            None => self.head(POINT_AGE_MIN).wait().await?,
+            None => self.head(owner, POINT_AGE_MIN).wait().await?,
         };
         match point {
-            Some(point) if point.origin == origin => Ok(point),
-            Some(_) => Err(ArchiveError::Foreign),
-            None => Err(ArchiveError::Invalid(
-                "it has no recovery point: all nodes must reach the same archive".to_owned(),
-            )),
+            Some(point) if owner.has_written(&point) => Ok(point),
+            Some(point) if point.origin != owner.origin => Err(ArchiveError::Foreign),
+            _ => Err(ArchiveError::NoOwnPoint),
         }
+    }
+
+    /// The size of the extents with these offsets, or more.
+    pub async fn bytes(
+        &self,
+        owner: &Owner,
+        id: PartitionId,
+        offsets: Range<u64>,
+    ) -> Result<u64, ArchiveError> {
+        let point = self.covering(owner, id, &offsets).await?;
+        Ok(entries(&point, id, &offsets)
+            .iter()
+            .map(|entry| entry.bytes)
+            .sum())
     }
 
     /// The next batches of a range that has left the disks, and the offset after them. It is not greater than the end of the range.
     pub async fn read(
         &self,
-        origin: u64,
+        owner: &Owner,
         id: PartitionId,
         offsets: Range<u64>,
         bytes_max: usize,
     ) -> Result<(Vec<ArchivedBatch>, u64), ArchiveError> {
-        match self.read_once(origin, id, offsets.clone(), bytes_max).await {
+        match self.read_once(owner, id, offsets.clone(), bytes_max).await {
             // The records may have been written again elsewhere.
             Err(error) if error.is_loss() => {
-                self.head(Duration::from_secs(1)).wait().await?;
-                self.read_once(origin, id, offsets, bytes_max).await
+                self.head(owner, Duration::from_secs(1)).wait().await?;
+                self.read_once(owner, id, offsets, bytes_max).await
             }
             read => read,
         }
@@ -86,14 +99,14 @@ impl Reader {
     /// The start of the first extent in the range that may have a record with this timestamp or a later one.
     pub async fn seek(
         &self,
-        origin: u64,
+        owner: &Owner,
         id: PartitionId,
         offsets: Range<u64>,
         timestamp_ms: i64,
     ) -> Result<u64, ArchiveError> {
         let may_have =
             |one: &Extent| one.end_offset > offsets.start && one.max_timestamp_ms >= timestamp_ms;
-        let point = self.covering(origin, id, &offsets).await?;
+        let point = self.covering(owner, id, &offsets).await?;
         for entry in entries(&point, id, &offsets) {
             if may_have(entry)
                 && let Some(found) = self.expand(entry).await?.into_iter().find(may_have)
@@ -107,12 +120,12 @@ impl Reader {
     /// The offset up to which whole extents of the range were appended before this time.
     pub async fn expired_end(
         &self,
-        origin: u64,
+        owner: &Owner,
         id: PartitionId,
         offsets: Range<u64>,
         oldest_ms: i64,
     ) -> Result<u64, ArchiveError> {
-        let point = self.covering(origin, id, &offsets).await?;
+        let point = self.covering(owner, id, &offsets).await?;
         let mut end = offsets.start;
         for entry in entries(&point, id, &offsets) {
             if is_page(entry) && entry.first_appended_at_ms >= oldest_ms {
@@ -134,12 +147,12 @@ impl Reader {
     /// The end of the last extent after which the range still has this many bytes, or 0.
     pub async fn surplus_end(
         &self,
-        origin: u64,
+        owner: &Owner,
         id: PartitionId,
         offsets: Range<u64>,
         mut bytes_left: u64,
     ) -> Result<u64, ArchiveError> {
-        let (point, end) = (self.covering(origin, id, &offsets).await?, offsets.end);
+        let (point, end) = (self.covering(owner, id, &offsets).await?, offsets.end);
         for entry in entries(&point, id, &offsets).iter().rev() {
             if entry.end_offset <= end && entry.bytes < bytes_left {
                 bytes_left -= entry.bytes;
@@ -163,12 +176,12 @@ impl Reader {
 
     async fn read_once(
         &self,
-        origin: u64,
+        owner: &Owner,
         id: PartitionId,
         offsets: Range<u64>,
         bytes_max: usize,
     ) -> Result<(Vec<ArchivedBatch>, u64), ArchiveError> {
-        let point = self.covering(origin, id, &offsets).await?;
+        let point = self.covering(owner, id, &offsets).await?;
         let mut extents = Vec::new();
         for entry in entries(&point, id, &offsets) {
             if extents.len() > EXTENTS_AHEAD || !extents.is_empty() && is_page(entry) {
@@ -216,7 +229,7 @@ impl Reader {
 
     async fn covering(
         &self,
-        origin: u64,
+        owner: &Owner,
         id: PartitionId,
         offsets: &Range<u64>,
     ) -> Result<Arc<Point>, ArchiveError> {
@@ -229,7 +242,7 @@ impl Reader {
                     && final_end(saved) >= offsets.end
             })
         };
-        let point = Some(self.point(origin, covers).await?);
+        let point = Some(self.point(owner, covers).await?);
         point
             .filter(|point| covers(point))
             .ok_or(ArchiveError::NotArchived {
@@ -244,29 +257,31 @@ impl Reader {
         }
     }
 
-    fn head(&self, age_max: Duration) -> Download<Option<Arc<Point>>> {
+    /// The last point of the cluster, or else that of another one.
+    fn head(&self, owner: &Owner, age_max: Duration) -> Download<Option<Arc<Point>>> {
         let mut head = self.head.lock();
         head.take_if(|head| head.is_outdated(age_max));
-        let (store, known) = (self.store.clone(), Arc::clone(&self.known));
-        let request = async move {
-            let point = points::head(&store, known.load(Ordering::Relaxed).saturating_sub(1))
-                .await?
-                .point;
-            known.store(
-                point.as_ref().map_or(0, |point| point.number),
-                Ordering::Relaxed,
-            );
-            Ok(point.map(Arc::new))
+        let start = || {
+            let (store, known) = (self.store.clone(), Arc::clone(&self.known));
+            let owner = owner.clone();
+            Download::start(async move {
+                let after = known.load(Ordering::Relaxed).saturating_sub(1);
+                let mut point = points::head(&store, after).await?.point;
+                let number = point.as_ref().map_or(0, |point| point.number);
+                known.store(number, Ordering::Relaxed);
+                if point
+                    .as_ref()
+                    .is_some_and(|point| !owner.has_written(point))
+                {
+                    point = points::last_own(&store, &owner).await?.or(point);
+                }
+                Ok(point.map(Arc::new))
+            })
         };
-        head.get_or_insert_with(|| Download::start(request)).clone()
+        head.get_or_insert_with(start).clone()
     }
 }
 
 fn entries<'a>(point: &'a Point, id: PartitionId, offsets: &Range<u64>) -> &'a [Extent] {
     saved_in(point, id).map_or(&[], |saved| overlapping(&saved.index, offsets))
-}
-
-fn overlapping<'a>(entries: &'a [Extent], offsets: &Range<u64>) -> &'a [Extent] {
-    let entries = &entries[entries.partition_point(|one| one.end_offset <= offsets.start)..];
-    &entries[..entries.partition_point(|one| one.start_offset < offsets.end)]
 }

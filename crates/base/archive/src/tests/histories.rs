@@ -61,9 +61,7 @@ async fn archive_has_no_gap_and_no_wrong_byte_with_a_faulty_store() {
 async fn offsets_of_aborted_records_expire_with_the_next_record() {
     let (store, _) = stores(0, 0.0);
     let mut cluster = Cluster::new(&store);
-    let mut writer = Writer::open(store.clone(), CONFIG, &cluster.cut())
-        .await
-        .unwrap();
+    let mut writer = cluster.open_writer().await.unwrap();
     cluster.logs[0].append(100, Some(1));
     cluster.logs[0].end_transaction(1, false);
     writer.write(&cluster.cut(), &cluster, false).await.unwrap();
@@ -72,7 +70,8 @@ async fn offsets_of_aborted_records_expire_with_the_next_record() {
 
     let (reader, end) = (Reader::new(store, 10_000), cluster.logs[0].cut.end_offset);
     for (oldest_ms, expected) in [(100, 0), (101, end)] {
-        let expired = reader.expired_end(cluster.origin, partition(0), 0..end, oldest_ms);
+        let owner = cluster.owner();
+        let expired = reader.expired_end(&owner, partition(0), 0..end, oldest_ms);
         assert_eq!(expired.await, Ok(expected));
     }
 }
@@ -81,9 +80,7 @@ async fn offsets_of_aborted_records_expire_with_the_next_record() {
 async fn deleted_records_leave_the_store_after_the_retention() {
     let (store, _) = stores(0, 0.0);
     let mut cluster = Cluster::new(&store);
-    let mut writer = Writer::open(store.clone(), CONFIG, &cluster.cut())
-        .await
-        .unwrap();
+    let mut writer = cluster.open_writer().await.unwrap();
     cluster.logs.iter_mut().for_each(|log| log.append(0, None));
     for _ in 0..8 {
         writer.write(&cluster.cut(), &cluster, false).await.unwrap();
@@ -131,7 +128,7 @@ impl History {
     async fn write(&mut self) {
         let cut = self.cluster.cut();
         if self.writer.is_none() {
-            self.writer = Writer::open(self.faulty.clone(), CONFIG, &cut).await.ok();
+            self.writer = self.cluster.open_writer().await.ok();
         }
         let Some(writer) = &mut self.writer else {
             return;
@@ -151,11 +148,11 @@ impl History {
     }
 
     async fn offload(&mut self) {
-        let (reader, origin) = (
+        let (reader, owner) = (
             Reader::new(self.faulty.clone(), 10_000),
-            self.cluster.origin,
+            &self.cluster.owner(),
         );
-        let Ok(point) = reader.point(origin, |_| true).await else {
+        let Ok(point) = reader.point(owner, |_| true).await else {
             return;
         };
         for (index, log) in self
@@ -170,7 +167,7 @@ impl History {
             let mut offset = log.cut.log_start;
             while offset < log.cut.local_start
                 && let Ok((batches, next)) = reader
-                    .read(origin, partition(index), offset..log.cut.local_start, 200)
+                    .read(owner, partition(index), offset..log.cut.local_start, 200)
                     .await
             {
                 assert_eq!(batches, log.committed(offset, next));
@@ -182,7 +179,12 @@ impl History {
     async fn sweep(&mut self) {
         let oldest_ms = self.cluster.now_ms - RETENTION_MS;
         if let Some(last) = self.writer.as_ref().and_then(Writer::last) {
-            let _ = sweep(&self.faulty, last, oldest_ms).await;
+            let _ = sweep(
+                &self.faulty,
+                last,
+                points::oldest_kept_ms(last, CONFIG.retention),
+            )
+            .await;
         }
         for (number, cluster) in &self.saved {
             match points::read(&self.intact, *number).await {
@@ -203,7 +205,7 @@ impl History {
         {
             reader
                 .read(
-                    self.cluster.origin,
+                    &self.cluster.owner(),
                     partition(index),
                     log.cut.log_start..log.cut.local_start,
                     1,
@@ -225,15 +227,17 @@ impl History {
         ) else {
             return;
         };
-        let (origin, now_ms) = (self.cluster.origin + 1, self.cluster.now_ms + 200);
-        let recovery = points::adopt(&self.intact, head, from, origin, now_ms)
+        let successor = self.cluster.successor();
+        let own_point = head.number + 1;
+        let recovery = points::adopt(&self.intact, head, from, successor)
             .await
             .unwrap();
         (self.cluster, self.writer) = (
             Cluster {
-                origin,
+                origin: successor.origin,
                 recovery,
-                now_ms,
+                own_point,
+                now_ms: successor.now_ms,
                 ..old.clone()
             },
             None,

@@ -10,9 +10,10 @@ use flotilla_types::{LeaderEpoch, Offset, PartitionId, PartitionIndex, Timestamp
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
+use crate::points::{self, Owner, Successor};
 use crate::{
-    ArchiveError, ArchiveStore, ArchivedBatch, Point, Reader, Source, WriterConfig, extents,
-    read_extent,
+    ArchiveError, ArchiveStore, ArchivedBatch, Point, Reader, Source, Writer, WriterConfig,
+    extents, read_extent,
 };
 
 pub(super) const RETENTION_MS: i64 = 20_000;
@@ -21,6 +22,7 @@ pub(super) const CONFIG: WriterConfig = WriterConfig {
     retention: Duration::from_millis(RETENTION_MS as u64),
     memory_bytes: 12_000,
     is_selection: false,
+    id: Some(1),
 };
 
 #[derive(Clone)]
@@ -28,6 +30,7 @@ pub(super) struct Cluster {
     pub(super) store: ArchiveStore,
     pub(super) origin: u64,
     pub(super) recovery: u32,
+    pub(super) own_point: u64,
     pub(super) now_ms: i64,
     pub(super) logs: [Log; 3],
 }
@@ -52,9 +55,34 @@ impl Cluster {
             store: store.clone(),
             origin: 1,
             recovery: 0,
+            own_point: 0,
             now_ms: 0,
             logs: Default::default(),
         }
+    }
+
+    pub(super) fn owner(&self) -> Owner {
+        Owner {
+            origin: self.origin,
+            recovery: self.recovery,
+            writers: vec![1],
+            own_point: self.own_point,
+            last_point: self.own_point,
+            may_lack_writers: false,
+        }
+    }
+
+    pub(super) fn successor(&self) -> Successor {
+        Successor {
+            origin: self.origin + 1,
+            now_ms: self.now_ms + 200,
+            retention: CONFIG.retention,
+        }
+    }
+
+    pub(super) async fn open_writer(&self) -> Result<Writer, ArchiveError> {
+        let head = points::head(&self.store, 0).await?;
+        Writer::open(self.store.clone(), CONFIG, head, &self.cut()).await
     }
 
     pub(super) fn cut(&self) -> v1::Cut {
@@ -151,7 +179,7 @@ impl Source for Cluster {
     fn read(
         &self,
         request: v1::ReadStoredRequest,
-    ) -> BoxFuture<'_, Result<v1::ReadStoredResponse, String>> {
+    ) -> BoxFuture<'_, Result<v1::ReadStoredResponse, ArchiveError>> {
         Box::pin(async move {
             let (index, offset) = (request.partition as usize, request.offset);
             let (log, end) = (
@@ -162,13 +190,13 @@ impl Source for Cluster {
                 let reader = Reader::new(self.store.clone(), 10_000);
                 reader
                     .read(
-                        self.origin,
+                        &self.owner(),
                         partition(index),
                         offset..log.cut.local_start,
                         1,
                     )
                     .await
-                    .map_err(|error| error.to_string())?
+                    .map_err(|error| ArchiveError::Source(error.to_string()))?
             } else {
                 (log.committed(offset, end), end)
             };

@@ -4,14 +4,13 @@ use futures::TryStreamExt;
 use proptest::prelude::*;
 
 use super::faulty_store::stores;
-use super::model::{CONFIG, Cluster, restored};
-use crate::{ArchiveError, Extent, Round, Writer, WriterConfig, block, find_absent, points};
+use super::model::{CONFIG, Cluster, partition, restored};
+use crate::points::Author;
+use crate::{
+    ArchiveError, Extent, Reader, Round, Writer, WriterConfig, block, compare, find_absent, points,
+};
 
-async fn open(cluster: &Cluster) -> Result<Writer, ArchiveError> {
-    Writer::open(cluster.store.clone(), CONFIG, &cluster.cut()).await
-}
-
-async fn save(writer: &mut Writer, cluster: &Cluster) {
+pub(super) async fn save(writer: &mut Writer, cluster: &Cluster) {
     assert_eq!(
         writer.write(&cluster.cut(), cluster, false).await,
         Ok(Round::Saved)
@@ -22,10 +21,10 @@ async fn save(writer: &mut Writer, cluster: &Cluster) {
     );
 }
 
-async fn saved_cluster() -> (Cluster, Writer) {
+pub(super) async fn saved_cluster() -> (Cluster, Writer) {
     let mut cluster = Cluster::new(&stores(0, 0.0).1);
     (0..10).for_each(|now_ms| cluster.logs[0].append(now_ms, None));
-    let mut writer = open(&cluster).await.unwrap();
+    let mut writer = cluster.open_writer().await.unwrap();
     save(&mut writer, &cluster).await;
     (cluster, writer)
 }
@@ -41,7 +40,10 @@ async fn takeover_passes_a_point_that_was_damaged_in_its_upload() {
         .await
         .unwrap();
 
-    assert_eq!(points::adopt(store, head, from, 2, 0).await, Ok(1));
+    assert_eq!(
+        points::adopt(store, head, from, old.successor()).await,
+        Ok(1)
+    );
     let fork = points::head(store, 0).await.unwrap().point.unwrap();
     assert_eq!((fork.origin, &fork.forks[..]), (2, &[3][..]));
     assert_eq!(restored(store, &fork).await, Ok(old.committed()));
@@ -57,7 +59,7 @@ async fn two_clusters_never_write_to_one_archive() {
             ..old.clone()
         },
     );
-    assert_eq!(open(&new).await.err(), Some(ArchiveError::Foreign));
+    assert_eq!(new.open_writer().await.err(), Some(ArchiveError::Foreign));
     assert!(
         Writer::open(
             store.clone(),
@@ -65,6 +67,7 @@ async fn two_clusters_never_write_to_one_archive() {
                 interval: None,
                 ..CONFIG
             },
+            points::head(store, 0).await.unwrap(),
             &old.cut()
         )
         .await
@@ -74,8 +77,7 @@ async fn two_clusters_never_write_to_one_archive() {
         store,
         points::head(store, 0).await.unwrap(),
         points::read(store, 1).await.unwrap(),
-        2,
-        0,
+        old.successor(),
     )
     .await
     .unwrap();
@@ -83,15 +85,20 @@ async fn two_clusters_never_write_to_one_archive() {
         writer.write(&old.cut(), &old, false).await,
         Err(ArchiveError::Conflict { .. })
     ));
-    assert_eq!(open(&old).await.err(), Some(ArchiveError::Foreign));
-    assert_eq!(open(&new).await.err(), Some(ArchiveError::Superseded));
+    assert_eq!(old.open_writer().await.err(), Some(ArchiveError::Foreign));
+    let last = points::head(store, 0).await.unwrap().point.unwrap();
+    assert_eq!(old.owner().author_of(&last), Author::Successor);
+    assert_eq!(
+        new.open_writer().await.err(),
+        Some(ArchiveError::Superseded)
+    );
 }
 
 #[tokio::test]
 async fn log_that_has_assigned_offsets_again_is_copied_again() {
     let mut cluster = Cluster::new(&saved_cluster().await.0.store);
     (100..120).for_each(|now_ms| cluster.logs[0].append(now_ms, None));
-    save(&mut open(&cluster).await.unwrap(), &cluster).await;
+    save(&mut cluster.open_writer().await.unwrap(), &cluster).await;
 }
 
 #[tokio::test]
@@ -102,6 +109,7 @@ async fn missing_object_is_an_error_until_it_is_copied_again() {
         .delete(
             &store
                 .list("records", None)
+                .map_ok(|object| object.key)
                 .try_collect::<Vec<_>>()
                 .await
                 .unwrap(),
@@ -112,7 +120,9 @@ async fn missing_object_is_an_error_until_it_is_copied_again() {
         restored(store, &point).await,
         Err(ArchiveError::Missing { .. })
     ));
-    writer.repair(&find_absent(store, &point).await.unwrap());
+    for damage in find_absent(store, &point).await.unwrap() {
+        writer.repair(damage);
+    }
     save(&mut writer, &cluster).await;
 }
 
@@ -123,9 +133,12 @@ async fn emptied_archive_begins_again_unless_it_had_the_only_copy() {
     let written = writer.write(&cluster.cut(), &cluster, false).await;
     assert!(matches!(written, Err(ArchiveError::Missing { .. })));
     cluster.logs[0].cut.local_start = 2;
-    assert_eq!(open(&cluster).await.err(), Some(ArchiveError::Emptied));
+    assert_eq!(
+        cluster.open_writer().await.err(),
+        Some(ArchiveError::Emptied)
+    );
     cluster.logs[0].cut.log_start = 2;
-    save(&mut open(&cluster).await.unwrap(), &cluster).await;
+    save(&mut cluster.open_writer().await.unwrap(), &cluster).await;
 }
 
 #[tokio::test]
@@ -137,7 +150,8 @@ async fn lost_object_does_not_hold_up_later_records() {
     let packs: Vec<_> = cluster
         .store
         .list("packs", None)
-        .try_collect()
+        .map_ok(|object| object.key)
+        .try_collect::<Vec<_>>()
         .await
         .unwrap();
     cluster.store.delete(&packs).await.unwrap();
@@ -149,7 +163,7 @@ async fn lost_object_does_not_hold_up_later_records() {
     let absent = find_absent(&cluster.store, writer.last().unwrap())
         .await
         .unwrap();
-    assert_eq!(absent.key.as_ref(), packs.first());
+    assert_eq!(absent[0].key, packs[0]);
     cluster.logs[1].cut.log_start = 2;
     save(&mut writer, &cluster).await;
 }
@@ -174,11 +188,63 @@ async fn unavailable_partition_keeps_its_records_and_is_named() {
     );
 }
 
+#[tokio::test]
+async fn twins_stop_each_other_and_read_only_their_own_records() {
+    let (mut original, mut writer) = saved_cluster().await;
+    let store = &original.store.clone();
+    let mut twin = original.clone();
+    let config = WriterConfig {
+        id: Some(2),
+        ..CONFIG
+    };
+    let head = points::head(store, 0).await.unwrap();
+    let mut twin_writer = Writer::open(store.clone(), config, head, &twin.cut())
+        .await
+        .unwrap();
+    twin.logs[0].append(77, None);
+    save(&mut twin_writer, &twin).await;
+    original.logs[0].append(88, None);
+    let written = writer.write(&original.cut(), &original, false).await;
+    assert!(matches!(written, Err(ArchiveError::Conflict { .. })));
+
+    let head = points::head(store, 0).await.unwrap();
+    let foreign = head.point.clone().unwrap();
+    assert_eq!(original.owner().author_of(&foreign), Author::Twin);
+    let differs = compare(
+        store,
+        &original,
+        partition(0),
+        &foreign.topics[&7].partitions[0],
+        0..22,
+    )
+    .await;
+    assert!(differs.unwrap().is_some());
+    points::contest(store, head).await.unwrap();
+    let written = twin_writer.write(&twin.cut(), &twin, false).await;
+    assert!(matches!(written, Err(ArchiveError::Conflict { .. })));
+    let reader = Reader::new(store.clone(), 10_000);
+    let read = reader
+        .read(&original.owner(), partition(0), 20..22, 1_000)
+        .await;
+    assert_eq!(read, Err(ArchiveError::NotArchived { offset: 20 }));
+
+    let mut head = points::head(store, 0).await.unwrap();
+    let own = points::last_own(store, &original.owner()).await.unwrap();
+    let other = std::mem::replace(&mut head.point, own).unwrap();
+    let mut writer = Writer::open(store.clone(), CONFIG, head, &original.cut())
+        .await
+        .unwrap();
+    writer.supersede(&other, original.origin);
+    original.now_ms = 100;
+    save(&mut writer, &original).await;
+    let numbers = points::list(store, 0).await.unwrap();
+    let found = points::at_time(store, &numbers, writer.last().unwrap(), 50).await;
+    assert_eq!(found.unwrap().unwrap().point.number, 1);
+}
+
 proptest! {
     #[test]
-    fn arbitrary_bytes_are_no_point_and_no_block(bytes in prop::collection::vec(any::<u8>(), 1..200)) {
-        let point = [b"FLOTILLA", &crc32c::crc32c(&bytes).to_be_bytes()[..], &bytes].concat();
-        prop_assert!(points::decode(1, point.into()).is_err());
+    fn arbitrary_bytes_are_no_block(bytes in prop::collection::vec(any::<u8>(), 1..200)) {
         prop_assert!(block::decode(&Extent::default(), bytes.into()).is_err());
     }
 }

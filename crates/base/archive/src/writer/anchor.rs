@@ -31,12 +31,11 @@ impl Anchor {
     }
 
     pub(super) async fn check(self, store: &ArchiveStore) -> Result<(), ArchiveError> {
-        if points::read(store, self.number).await?.id == self.id {
+        if points::exists(store, self.number, self.id).await? {
             return Ok(());
         }
-        Err(ArchiveError::damaged(
-            &points::key(self.number),
-            "it was replaced",
-        ))
+        Err(ArchiveError::Missing {
+            key: points::key(self.number),
+        })
     }
 }

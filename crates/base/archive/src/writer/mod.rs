@@ -1,28 +1,34 @@
 //! Adds points to an archive. Each round copies what a cut has and the last point lacks.
 
 mod anchor;
+mod next_point;
 mod partition;
+mod patches;
+mod plan;
 mod uploads;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_protocol::internal::v1::PointReference;
+use flotilla_protocol::internal::v1::{Damage, PointHistory, PointReference, ScrubPosition};
 use flotilla_protocol::v1;
 use flotilla_types::{PartitionId, PartitionIndex, TopicId};
-use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
 use self::anchor::Anchor;
-use self::partition::{PartitionWriter, RoundContext, Trust, end_of, estimate_bytes};
+use self::partition::{Copied, PartitionWriter, RoundContext};
+use self::patches::Patches;
+use self::plan::{Trust, estimate_bytes};
 use self::uploads::{UPLOADS_MAX, Uploads};
 use crate::blob::{METADATA, NewObject};
 use crate::index::saved_in;
-use crate::limits::DELETED_TOPICS_MAX;
-use crate::{Absent, ArchiveError, ArchiveStore, Point, SavedPartition, SavedTopic, points};
+use crate::points::history::{self, Step, millis};
+use crate::points::{self, Head};
+use crate::{ArchiveError, ArchiveStore, Point, Source, partition_of};
 
 /// Number of partitions that are read concurrently.
 const PARTITIONS_MAX: usize = 4;
@@ -30,17 +36,11 @@ const PARTITIONS_MAX: usize = 4;
 const OBJECT_BYTES: usize = 8 << 20;
 /// A longer copy saves its progress at this interval.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
+/// An upload is repeated for at least this long, so that a round does not lose what it has copied.
+const UPLOAD_PATIENCE: Duration = Duration::from_secs(120);
 /// It is created twice, to test that the store refuses the second attempt.
 const PROBE_KEY: &str = "README.txt";
 const PROBE: &[u8] = b"Backups of a Flotilla cluster. `flotilla restore` reads them. Do not delete or expire single objects.\n";
-
-/// The cluster whose records are saved.
-pub trait Source: Sync {
-    fn read(
-        &self,
-        request: v1::ReadStoredRequest,
-    ) -> BoxFuture<'_, Result<v1::ReadStoredResponse, String>>;
-}
 
 #[derive(Clone, Debug)]
 pub struct WriterConfig {
@@ -52,6 +52,8 @@ pub struct WriterConfig {
     pub memory_bytes: usize,
     /// Whether the cuts have only some topics.
     pub is_selection: bool,
+    /// The number under which the cluster knows this writer, from format level 3 on. Such a writer stores patches.
+    pub id: Option<u64>,
 }
 
 /// The result of a round.
@@ -72,68 +74,70 @@ pub struct Writer {
     last: Option<Arc<Point>>,
     next_number: u64,
     anchor: Option<Anchor>,
+    patches: Patches,
     trust: BTreeMap<PartitionId, Trust>,
     has_saved_metadata: bool,
     /// The time of the last cut, and what of it was replaced in the cluster before it was read. A cut can take several rounds.
     overtaken: (i64, BTreeSet<String>),
-}
-
-/// What a round has for one partition.
-struct Outcome {
-    id: PartitionId,
-    saved: SavedPartition,
-    missing: Option<String>,
-    overtaken: Option<String>,
-    is_unfinished: bool,
+    /// The following fields go into the next point.
+    history: PointHistory,
+    forks: Vec<u64>,
+    damage: Vec<Damage>,
+    scrub: Option<ScrubPosition>,
+    /// The points before this one are deleted.
+    first_number: u64,
 }
 
 impl WriterConfig {
-    /// A shared object keeps the records of all its partitions in the bucket, so it is replaced after this time.
-    fn pack_lifetime_ms(&self) -> u64 {
-        millis(self.retention / 4)
+    /// Shared objects and bases from before this steady time are replaced, because they keep what was deleted in the bucket.
+    fn oldest_shared_ms(&self, now_ms: i64) -> i64 {
+        now_ms.saturating_sub(millis(self.retention / 4))
     }
 }
 
 impl Writer {
-    /// Fails if the archive does not belong to the cluster of this cut.
+    /// Continues `head.point`. Fails if that does not belong to the cluster of this cut.
     pub async fn open(
         store: ArchiveStore,
         config: WriterConfig,
+        head: Head,
         cut: &v1::Cut,
     ) -> Result<Self, ArchiveError> {
-        let head = points::head(&store, 0).await?;
-        let has_offloaded = partitions_of(cut).any(|(.., one)| one.local_start > one.log_start);
+        let has_offloaded = partitions_of(cut).any(|(.., cut)| cut.local_start > cut.log_start);
         if head.point.is_none() && has_offloaded && config.interval.is_some() {
             return Err(ArchiveError::Emptied);
         }
+        let last = head.point.as_ref();
         let writer = Self {
             store,
             config,
-            anchor: head.point.as_ref().map(Anchor::at),
-            last: head.point.map(Arc::new),
             next_number: head.number + 1,
+            anchor: last.map(Anchor::at),
+            patches: Patches::default(),
             trust: BTreeMap::new(),
             has_saved_metadata: false,
             overtaken: (0, BTreeSet::new()),
+            history: last.map(history::of).unwrap_or_default(),
+            forks: last.map(|last| last.forks.clone()).unwrap_or_default(),
+            damage: last.map(|last| last.damage.clone()).unwrap_or_default(),
+            scrub: last.and_then(|last| last.scrub),
+            first_number: 0,
+            last: head.point.map(Arc::new),
         };
         writer.require_owner(cut)?;
         let probe = || writer.store.create(PROBE_KEY, Bytes::from_static(PROBE));
         if probe().await? && probe().await? {
-            let reason = "the store ignores If-None-Match, which keeps two clusters apart: use one with conditional writes";
-            return Err(ArchiveError::Invalid(reason.to_owned()));
+            return Err(ArchiveError::NoConditionalWrites);
         }
         Ok(writer)
     }
 
-    pub fn last(&self) -> Option<&Arc<Point>> {
-        self.last.as_ref()
+    pub fn id(&self) -> Option<u64> {
+        self.config.id
     }
 
-    /// Lets the next round copy again what is absent, as far as the cluster has it.
-    pub fn repair(&mut self, absent: &Absent) {
-        self.has_saved_metadata &= absent.key.is_none();
-        self.trust
-            .extend(absent.partitions.iter().map(|id| (*id, Trust::Lost)));
+    pub fn last(&self) -> Option<&Arc<Point>> {
+        self.last.as_ref()
     }
 
     /// An estimate of the size of the records that the cut has and the point lacks.
@@ -142,6 +146,73 @@ impl Writer {
         partitions_of(cut)
             .map(|(id, _, cut)| estimate_bytes(cut, saved_end(id).unwrap_or(0)))
             .sum()
+    }
+
+    /// Lets the next round copy the records again. What the cluster no longer has is named in the following points.
+    pub fn repair(&mut self, damage: Damage) {
+        if partition_of(&damage).is_some() {
+            next_point::add_damage(&mut self.damage, damage);
+        } else {
+            self.has_saved_metadata = false;
+            self.patches.forget_base();
+        }
+    }
+
+    pub fn note_mended(&mut self, damage: &Damage) {
+        self.damage.retain(|known| known != damage);
+    }
+
+    pub fn note_scrubbed(&mut self, next: ScrubPosition) {
+        self.scrub = Some(next);
+    }
+
+    /// Records that the points before this one are deleted.
+    pub fn note_swept(&mut self, first: u64) {
+        self.first_number = self.first_number.max(first);
+        self.forks.retain(|fork| *fork >= first);
+        history::forget_before(&mut self.history, first);
+    }
+
+    /// Keeps the earlier points after each restore, so that it can be repeated with another time.
+    pub fn note_restore(&mut self, id: u64) {
+        if std::mem::replace(&mut self.history.restore_id, id) != id && self.last.is_some() {
+            history::hold(&mut self.history, self.config.retention);
+        }
+    }
+
+    /// Takes the archive back from the writer of its last point. The points since the one that is continued stay for a while, but
+    /// restores to a time pass them over.
+    pub fn supersede(&mut self, other: &Point, origin: u64) {
+        let first = self.last.as_ref().map_or(0, |last| last.number) + 1;
+        self.history.abandoned.retain(|start, _| *start < first);
+        self.history.abandoned.insert(first, self.next_number - 1);
+        self.history.steady_ms = self.history.steady_ms.max(points::steady_ms(other));
+        history::succeed(&mut self.history, other, origin);
+        history::hold(&mut self.history, self.config.retention);
+        self.forks
+            .extend(other.forks.iter().filter(|fork| **fork >= first));
+    }
+
+    /// Writes a point that gives restored topics their records in `from`. It is no recovery point. `ids` has the saved and the
+    /// restored ID of each topic.
+    pub async fn graft(&mut self, mut from: Point, ids: &[(u64, u64)]) -> Result<(), ArchiveError> {
+        let mut point = self.last.as_deref().cloned().unwrap_or_default();
+        for &(saved_id, topic_id) in ids {
+            if let Some(mut topic) = from.topics.remove(&saved_id) {
+                points::settle(&mut topic);
+                point.topics.insert(topic_id, topic);
+            }
+            let damage = from
+                .damage
+                .iter()
+                .filter(|damage| damage.topic_id == saved_id);
+            self.damage.extend(damage.map(|damage| Damage {
+                topic_id,
+                ..damage.clone()
+            }));
+        }
+        self.forks.push(self.next_number);
+        self.create(point).await
     }
 
     /// Writes the next point. What cannot be read stays as in the last one, and is named. Such a point is a recovery point only
@@ -154,58 +225,88 @@ impl Writer {
     ) -> Result<Round, ArchiveError> {
         self.require_owner(cut)?;
         let last = self.last.clone().unwrap_or_default();
-        let outcomes = self.copy_records(&last, cut, source).await?;
-        let mut point = self.next_point(&last, cut);
+        let mut point = self.begin_point(&last, cut);
+        let copies = self.copy_records(&last, cut, source).await?;
         if !self.has_saved_metadata || last.metadata_version != cut.metadata_version {
-            let object = NewObject::new(METADATA, point.number);
+            let object = NewObject::new(METADATA, self.next_number);
             point.metadata = Some(object.write(&self.store, cut.metadata.clone()).await?);
         }
-        let (mut is_unfinished, mut trust) = (false, BTreeMap::new());
-        if self.overtaken.0 != cut.taken_at_ms {
-            self.overtaken = (cut.taken_at_ms, BTreeSet::new());
-        }
-        for outcome in outcomes {
-            let known = if outcome.missing.is_none() {
-                Trust::Checked
-            } else {
-                self.trust_in(outcome.id)
-            };
-            trust.insert(outcome.id, known);
-            is_unfinished |= outcome.is_unfinished;
-            point.missing.extend(outcome.missing);
-            self.overtaken.1.extend(outcome.overtaken);
-            point
-                .topics
-                .entry(outcome.id.topic.get())
-                .or_default()
-                .partitions
-                .push(outcome.saved);
+        let is_unfinished = copies.iter().any(|copied| copied.is_unfinished);
+        self.note_copies(cut, &copies);
+        for copied in copies {
+            point.missing.extend(copied.missing);
+            let topic = point.topics.entry(copied.id.topic.get()).or_default();
+            topic.partitions.push(copied.saved);
         }
         point.missing.extend(self.overtaken.1.iter().cloned());
         let round = if is_unfinished {
             Round::Unfinished
         } else if point.missing.is_empty() || accepts_incomplete {
             point.restorable = Some(PointReference {
-                number: point.number,
+                number: self.next_number,
                 taken_at_ms: cut.taken_at_ms,
+                namesake_at_ms: None,
             });
             Round::Saved
         } else {
             Round::Incomplete(point.missing.clone())
         };
         self.create(point).await?;
-        (self.trust, self.has_saved_metadata) = (trust, true);
+        self.has_saved_metadata = true;
         Ok(round)
     }
 
+    /// Advances the history. The point has no partitions yet.
+    fn begin_point(&mut self, last: &Point, cut: &v1::Cut) -> Point {
+        let step = Step {
+            number: self.next_number,
+            previous_ms: self.last.as_ref().map(|last| last.written_at_ms),
+            now_ms: cut.taken_at_ms,
+            interval: self.config.interval,
+            retention: self.config.retention,
+        };
+        history::advance(&mut self.history, step);
+        if self.next_number != last.number + 1 {
+            self.forks.push(self.next_number);
+        }
+        Point {
+            origin: cut.origin,
+            recovery: cut.recovery,
+            written_at_ms: cut.taken_at_ms,
+            interval_ms: self.config.interval.map_or(0, millis).unsigned_abs(),
+            restorable: last.restorable,
+            metadata: last.metadata.clone(),
+            metadata_version: cut.metadata_version,
+            coordinators: next_point::coordinators(last, cut),
+            topics: next_point::topics(cut),
+            is_selection: self.config.is_selection,
+            missing: cut.missing.clone(),
+            deleted_topics: next_point::deleted_topics(last, cut, self.first_number),
+            ..Point::default()
+        }
+    }
+
+    /// Completes the point with what this writer knows.
     async fn create(&mut self, point: Point) -> Result<(), ArchiveError> {
-        if let Some(anchor) = self
-            .anchor
-            .take_if(|anchor| anchor.is_due(&self.store, self.config.retention))
-        {
+        let point = Point {
+            number: self.next_number,
+            id: rand::random(),
+            writer: self.config.id.unwrap_or(0),
+            history: Some(self.history.clone()),
+            forks: self.forks.clone(),
+            damage: self.damage.clone(),
+            scrub: self.scrub,
+            ..point
+        };
+        let is_due = |anchor: &mut Anchor| anchor.is_due(&self.store, self.config.retention);
+        if let Some(anchor) = self.anchor.take_if(is_due) {
             anchor.check(&self.store).await?;
         }
-        let point = points::create(&self.store, point).await?;
+        let oldest_ms = self.config.oldest_shared_ms(self.history.steady_ms);
+        let point = match self.config.id {
+            Some(_) => self.patches.create(&self.store, point, oldest_ms).await?,
+            None => points::create(&self.store, point).await?,
+        };
         self.anchor.get_or_insert_with(|| Anchor::at(&point));
         self.last = Some(Arc::new(point));
         self.next_number += 1;
@@ -217,174 +318,96 @@ impl Writer {
             Some(last) if last.origin != cut.origin => Err(ArchiveError::Foreign),
             Some(last) if last.recovery > cut.recovery => Err(ArchiveError::Superseded),
             Some(last) if (last.interval_ms > 0) != self.config.interval.is_some() => {
-                Err(ArchiveError::Invalid(
-                    "archive.url and `flotilla backup` cannot share a location: use an empty one"
-                        .to_owned(),
-                ))
+                Err(ArchiveError::SharedLocation)
             }
             _ => Ok(()),
         }
     }
 
-    fn trust_in(&self, id: PartitionId) -> Trust {
-        self.trust.get(&id).copied().unwrap_or_default()
+    /// The offset from which the cluster can return records without this archive.
+    fn copyable_from(&self, cut: &v1::PartitionCut) -> u64 {
+        self.config.interval.map_or(0, |_| cut.local_start)
     }
 
-    /// The outcomes are in the order of their partitions.
+    /// From the first to the last damaged record that the cluster can return.
+    fn repairable(&self, id: PartitionId, cut: &v1::PartitionCut) -> Option<Range<u64>> {
+        let own = self
+            .damage
+            .iter()
+            .filter(|damage| partition_of(damage) == Some(id));
+        let start = own.clone().map(|damage| damage.start_offset).min()?;
+        let end = own.map(|damage| damage.end_offset).max()?;
+        Some(start.max(self.copyable_from(cut))..end).filter(|range| !range.is_empty())
+    }
+
+    /// `copies` are in the order of the partitions of the cut.
+    fn note_copies(&mut self, cut: &v1::Cut, copies: &[Copied]) {
+        if self.overtaken.0 != cut.taken_at_ms {
+            self.overtaken = (cut.taken_at_ms, BTreeSet::new());
+        }
+        let earlier_trust = std::mem::take(&mut self.trust);
+        let earlier_damage = std::mem::take(&mut self.damage);
+        for ((id, _, cut), copied) in partitions_of(cut).zip(copies) {
+            self.overtaken.1.extend(copied.overtaken.clone());
+            let damage = earlier_damage
+                .iter()
+                .filter(|damage| partition_of(damage) == Some(id));
+            if copied.missing.is_some() {
+                self.trust
+                    .insert(id, earlier_trust.get(&id).copied().unwrap_or_default());
+                self.damage.extend(damage.cloned());
+                continue;
+            }
+            self.trust.insert(id, Trust::Checked);
+            let start = self.copyable_from(cut);
+            let remaining = |damage| next_point::remaining_damage(damage, cut, start);
+            self.damage.extend(damage.cloned().filter_map(remaining));
+        }
+    }
+
+    /// The results are in the order of the partitions of the cut.
     async fn copy_records(
         &self,
         last: &Point,
         cut: &v1::Cut,
         source: &dyn Source,
-    ) -> Result<Vec<Outcome>, ArchiveError> {
+    ) -> Result<Vec<Copied>, ArchiveError> {
         let object_bytes =
             OBJECT_BYTES.min(self.config.memory_bytes / (PARTITIONS_MAX + 2 * UPLOADS_MAX));
+        let patient = self.store.with_patience(UPLOAD_PATIENCE);
         let round = &RoundContext {
             store: &self.store,
             source,
             config: &self.config,
-            uploads: Uploads::new(self.store.clone(), self.next_number, object_bytes),
+            uploads: Uploads::new(patient, self.next_number, object_bytes),
             point: self.next_number,
-            now_ms: cut.taken_at_ms,
+            now_ms: self.history.steady_ms,
             deadline: Instant::now() + PROGRESS_INTERVAL,
         };
         let partitions: Vec<_> = partitions_of(cut).collect();
         let copies = stream::iter(0..partitions.len()).map(|nth| {
             let (id, topic, cut) = partitions[nth];
+            let trust = self.trust.get(&id).copied().unwrap_or_default();
             let writer = PartitionWriter {
                 round,
                 id,
-                is_internal: topic.is_internal,
+                topic,
                 cut,
+                damaged: self.repairable(id, cut),
             };
-            copy_partition(writer, &topic.name, saved_in(last, id), self.trust_in(id))
+            writer
+                .copy(saved_in(last, id), trust)
+                .map(move |copied| copied.map(|copied| (nth, copied)))
         });
-        let mut outcomes: Vec<_> = copies
-            .buffer_unordered(PARTITIONS_MAX)
-            .try_collect()
-            .boxed()
-            .await?;
+        let copies = copies.buffer_unordered(PARTITIONS_MAX).try_collect();
+        let copies: BTreeMap<usize, Copied> = copies.boxed().await?;
         round.uploads.finish().await?;
-        outcomes.sort_by_key(|outcome: &Outcome| outcome.id);
-        Ok(outcomes)
-    }
-
-    /// Without partitions.
-    fn next_point(&self, last: &Point, cut: &v1::Cut) -> Point {
-        let topics = cut.topics.iter().map(|topic| {
-            let (name, is_internal, is_compacted) =
-                (topic.name.clone(), topic.is_internal, topic.is_compacted);
-            (
-                topic.id,
-                SavedTopic {
-                    name,
-                    is_internal,
-                    is_compacted,
-                    partitions: Vec::new(),
-                },
-            )
-        });
-        let coordinators = cut.coordinators.iter().enumerate().map(|(nth, image)| {
-            last.coordinators
-                .get(nth)
-                .filter(|_| image.is_empty())
-                .unwrap_or(image)
-                .clone()
-        });
-        let fork = (self.next_number != last.number + 1).then_some(self.next_number);
-        Point {
-            number: self.next_number,
-            id: rand::random(),
-            origin: cut.origin,
-            recovery: cut.recovery,
-            written_at_ms: cut.taken_at_ms.max(last.written_at_ms),
-            interval_ms: self.config.interval.map_or(0, millis),
-            restorable: last.restorable,
-            metadata: last.metadata.clone(),
-            metadata_version: cut.metadata_version,
-            coordinators: coordinators.collect(),
-            topics: topics.collect(),
-            is_selection: self.config.is_selection,
-            missing: cut.missing.clone(),
-            deleted_topics: self.deleted_topics(last, cut),
-            forks: last.forks.iter().copied().chain(fork).collect(),
-        }
-    }
-
-    fn deleted_topics(&self, last: &Point, cut: &v1::Cut) -> BTreeMap<String, PointReference> {
-        let present: BTreeSet<_> = cut.topics.iter().map(|topic| topic.id).collect();
-        let gone = last
-            .topics
-            .iter()
-            .filter(|(id, topic)| !topic.is_internal && !present.contains(id));
-        let gone = gone.filter_map(|(_, topic)| Some((topic.name.clone(), last.restorable?)));
-        let oldest = cut
-            .taken_at_ms
-            .saturating_sub_unsigned(millis(self.config.retention));
-        let earlier = last
-            .deleted_topics
-            .clone()
-            .into_iter()
-            .filter(|(_, point)| point.taken_at_ms >= oldest);
-        let mut all: Vec<_> = earlier.chain(gone).collect();
-        all.sort_by_key(|(_, point)| point.number);
-        all.split_off(all.len().saturating_sub(DELETED_TOPICS_MAX))
-            .into_iter()
-            .collect()
+        Ok(copies.into_values().collect())
     }
 }
 
-/// Only a failure of the store is an error.
-async fn copy_partition(
-    writer: PartitionWriter<'_>,
-    topic: &str,
-    before: Option<&SavedPartition>,
-    trust: Trust,
-) -> Result<Outcome, ArchiveError> {
-    let empty = SavedPartition {
-        cut: Some(v1::PartitionCut::default()),
-        ..SavedPartition::default()
-    };
-    let (id, before) = (writer.id, before.unwrap_or(&empty));
-    let mut written = match writer.cut.is_unavailable {
-        true => Err(ArchiveError::Source("it has no leader".to_owned())),
-        false => writer.write(before, trust).await,
-    };
-    let is_lost = match &written {
-        Err(ArchiveError::Source(_)) => {
-            !writer.cut.is_unavailable && writer.has_lost_pack(before).await
-        }
-        other => other.as_ref().is_err_and(ArchiveError::is_loss),
-    };
-    if is_lost {
-        written = writer.write(before, Trust::Lost).await;
-    }
-    let name = format!("partition {topic}/{}", id.index);
-    match written {
-        Ok(written) => Ok(Outcome {
-            id,
-            missing: None,
-            overtaken: written.is_overtaken.then(|| {
-                format!("records of {name} that newer ones have replaced during the copy")
-            }),
-            is_unfinished: end_of(&written.saved) < writer.cut.end_offset,
-            saved: written.saved,
-        }),
-        Err(error) if error.is_loss() || matches!(error, ArchiveError::Source(_)) => Ok(Outcome {
-            id,
-            missing: Some(format!(
-                "the records of {name} from offset {}: {error}",
-                end_of(before)
-            )),
-            overtaken: None,
-            is_unfinished: false,
-            saved: before.clone(),
-        }),
-        Err(error) => Err(error),
-    }
-}
-
-fn partitions_of(
+/// The partitions of a cut, topic by topic.
+pub fn partitions_of(
     cut: &v1::Cut,
 ) -> impl Iterator<Item = (PartitionId, &v1::TopicCut, &v1::PartitionCut)> {
     cut.topics.iter().flat_map(|topic| {
@@ -396,8 +419,4 @@ fn partitions_of(
             .zip(&topic.partitions)
             .map(move |(index, cut)| (id(index), topic, cut))
     })
-}
-
-fn millis(duration: Duration) -> u64 {
-    duration.as_millis().try_into().unwrap_or(u64::MAX)
 }

@@ -29,6 +29,8 @@ pub enum ErrorReason {
     ArchiveUnavailable,
     /// With `ClusterMismatch`: an address that a cluster advertises leads to a node of another one.
     WrongAdvertisedAddress,
+    /// With `ConfigInvalid`: another cluster has taken over the archive of this one, which can now only be read.
+    ClusterRetired,
 }
 
 impl ErrorReason {
@@ -45,6 +47,7 @@ impl ErrorReason {
         Self::AdministratorOnly,
         Self::ArchiveUnavailable,
         Self::WrongAdvertisedAddress,
+        Self::ClusterRetired,
     ];
 
     /// The reason as text, as sent and printed.
@@ -62,6 +65,7 @@ impl ErrorReason {
             Self::AdministratorOnly => "ADMINISTRATOR_ONLY",
             Self::ArchiveUnavailable => "ARCHIVE_UNAVAILABLE",
             Self::WrongAdvertisedAddress => "WRONG_ADVERTISED_ADDRESS",
+            Self::ClusterRetired => "CLUSTER_RETIRED",
         }
     }
 

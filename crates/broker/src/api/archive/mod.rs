@@ -1,5 +1,6 @@
 //! Describes the archive. The leader of the metadata writes it, so only that node knows its state.
 
+mod control;
 mod progress;
 
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, TopicName};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::timeout;
 use tonic::Code;
 
@@ -23,6 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct ArchiveService {
     node: Arc<Node>,
     pub(crate) progress: Mutex<Progress>,
+    /// Starts a check of the archive.
+    pub(crate) check_wanted: Notify,
 }
 
 impl ArchiveService {
@@ -30,6 +34,7 @@ impl ArchiveService {
         Self {
             node,
             progress: Mutex::default(),
+            check_wanted: Notify::new(),
         }
     }
 
@@ -45,7 +50,7 @@ impl ArchiveService {
         };
         if let Some(config) = &node.config.archive {
             let progress = self.progress.lock();
-            response = progress.describe(config, node.now());
+            response = progress.describe(config, node.state().archive_info(), node.now());
             let id = topic.and_then(|name| Some(node.state().topic_named(name)?.id));
             response.partitions = id.map(|id| progress.partitions(id)).unwrap_or_default();
             // These name the topics of all teams.
@@ -135,17 +140,18 @@ impl LocalCall for v1::DescribeArchiveRequest {
         if leader == Some(node.id) || node.config.archive.is_none() {
             return Ok(service.describe_here(topic.as_ref(), &origin));
         }
-        let unavailable = || {
-            ApiError::new(
-                ErrorCode::LeaderNotAvailable,
-                "the leader of the metadata, which writes the archive, is unavailable",
-            )
-        };
         let leader = leader
             .filter(|_| origin.may_forward())
-            .ok_or_else(unavailable)?;
+            .ok_or_else(writer_unavailable)?;
         timeout(TIMEOUT, service.describe_at(leader, self, &origin))
             .await
-            .map_err(|_| unavailable())?
+            .map_err(|_| writer_unavailable())?
     }
+}
+
+fn writer_unavailable() -> ApiError {
+    ApiError::new(
+        ErrorCode::LeaderNotAvailable,
+        "the leader of the metadata, which writes the archive, is unavailable",
+    )
 }

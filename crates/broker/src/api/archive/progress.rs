@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_archive::{Point, SavedPartition};
+use flotilla_archive::{Point, Writer, partition_of, saved_bytes, saved_partitions};
 use flotilla_protocol::v1;
+use flotilla_state::metadata::ArchiveInfo;
 use flotilla_types::{Timestamp, TopicId};
 use tokio::time::Instant;
 
@@ -12,7 +13,8 @@ use crate::core::config::ArchiveConfig;
 
 /// A recovery point is recent for two intervals and this time.
 const RECENT_MARGIN: Duration = Duration::from_secs(5);
-const NAMED_MAX: usize = 16;
+const NAMED_MAX: usize = 12;
+const NODE_PROBLEMS_MAX: usize = 2;
 
 #[derive(Default)]
 pub(crate) struct Progress {
@@ -23,81 +25,124 @@ pub(crate) struct Progress {
     pub(crate) waiting_bytes: u64,
     /// Why the last round has failed.
     pub(crate) error: Option<String>,
-    /// What the last comparison of objects and references has found.
-    pub(crate) sweep_error: Option<String>,
+    /// Why the last check has failed, and the last step of the scrub.
+    pub(crate) check_error: Option<String>,
+    pub(crate) scrub_error: Option<String>,
+    /// The nodes that cannot read the archive, or have other settings.
+    pub(crate) node_problems: Vec<String>,
 }
 
 impl Progress {
+    pub(crate) fn note_cut(&mut self, cut: &v1::Cut) {
+        self.waiting_bytes = Writer::waiting_bytes(self.last.as_deref(), cut);
+    }
+
+    /// The problem if records that have left the disks are lost.
+    pub(crate) fn damage(&self) -> Option<String> {
+        let first = self.last.as_ref()?.damage.first()?;
+        Some(format!(
+            "records that are only in the archive cannot be read: {}",
+            first.problem
+        ))
+    }
+
     /// Without names of topics.
     pub(super) fn describe(
         &self,
         config: &ArchiveConfig,
+        info: &ArchiveInfo,
         now: Timestamp,
     ) -> v1::DescribeArchiveResponse {
         let recent = config.interval * 2 + RECENT_MARGIN;
-        let at_ms = self
-            .last
-            .as_ref()
-            .and_then(|last| last.restorable)
-            .map(|point| point.taken_at_ms);
+        let restorable = self.last.as_ref().and_then(|last| last.restorable);
+        let at_ms = restorable.map(|point| point.taken_at_ms);
         let age_ms = at_ms.map(|at_ms| u64::try_from(now.as_millis() - at_ms).unwrap_or(0));
         let is_recent = age_ms.is_some_and(|age_ms| Duration::from_millis(age_ms) <= recent);
-        let (state, problem) = match &self.missing {
-            Some(missing) if is_recent && !missing.is_empty() => {
-                let advice = "bring unavailable partitions back; `flotilla archive status` names the parts to administrators";
-                (
-                    v1::ArchiveState::Incomplete,
-                    Some(format!(
-                        "the last recovery point lacks {} parts: {advice}",
-                        missing.len()
-                    )),
-                )
-            }
-            Some(_) if is_recent && self.sweep_error.is_some() => {
-                (v1::ArchiveState::Incomplete, None)
-            }
-            Some(_) if is_recent => (v1::ArchiveState::Current, None),
-            None if self.error.is_none()
-                && self.began_at.is_none_or(|at| at.elapsed() <= recent) =>
-            {
-                (v1::ArchiveState::Starting, None)
-            }
-            _ => {
-                let slow = "the copy is still in progress: if the waiting bytes do not fall, the store is slow or does not respond";
-                (
-                    v1::ArchiveState::Behind,
-                    self.error.is_none().then(|| slow.to_owned()),
-                )
-            }
+        let is_new = self.began_at.is_none_or(|at| at.elapsed() <= recent);
+        let mut problems = self.defects(info);
+        let state = match &self.missing {
+            Some(_) if is_recent && problems.is_empty() => v1::ArchiveState::Current,
+            Some(_) if is_recent => v1::ArchiveState::Incomplete,
+            None if is_new && self.error.is_none() => v1::ArchiveState::Starting,
+            _ => v1::ArchiveState::Behind,
         };
-        let topics = self.last.iter().flat_map(|last| last.topics.values());
+        if state == v1::ArchiveState::Behind {
+            let slow = "the copy is still in progress: if the waiting bytes do not fall, the store is slow or does not respond";
+            let awaited = config
+                .store
+                .awaited_failure()
+                .map(|error| error.to_string());
+            problems.insert(
+                0,
+                self.error
+                    .clone()
+                    .or(awaited)
+                    .unwrap_or_else(|| slow.to_owned()),
+            );
+        } else {
+            problems.extend(self.error.clone());
+        }
+        let partitions = self.last.iter().flat_map(|last| saved_partitions(last));
         let (requests, errors) = config.store.request_counts();
         v1::DescribeArchiveResponse {
             state: state.into(),
             url: config.store.to_string(),
             last_point_at_ms: at_ms,
             last_point_age_ms: age_ms,
-            archived_bytes: topics
-                .flat_map(|topic| &topic.partitions)
-                .map(bytes_of)
-                .sum(),
+            archived_bytes: partitions.map(|(_, saved)| saved_bytes(saved)).sum(),
             waiting_bytes: self.waiting_bytes,
             requests,
             errors,
-            problems: [problem, self.error.clone(), self.sweep_error.clone()]
-                .into_iter()
-                .flatten()
-                .collect(),
+            problems,
             ..Default::default()
         }
     }
 
+    /// Why a restore may lack something, even from a recent point.
+    fn defects(&self, info: &ArchiveInfo) -> Vec<String> {
+        let lost = info.lost_at_ms.map(|at_ms| {
+            format!(
+                "recovery points of the archive were gone at {}, and no records leave the disks: check that the share is mounted \
+                 and that nothing deletes objects, and then run `flotilla archive acknowledge`",
+                Timestamp::from_millis(at_ms).to_rfc_3339().unwrap_or_default()
+            )
+        });
+        let missing = self.missing.as_ref().filter(|missing| !missing.is_empty());
+        let missing = missing.map(|missing| {
+            format!(
+                "the last recovery point lacks {} parts: bring unavailable partitions back; `flotilla archive status` names the \
+                 parts to administrators",
+                missing.len()
+            )
+        });
+        let own = [
+            self.damage(),
+            lost,
+            missing,
+            self.check_error.clone(),
+            self.scrub_error.clone(),
+        ];
+        let of_nodes = self.node_problems.iter().take(NODE_PROBLEMS_MAX).cloned();
+        own.into_iter().flatten().chain(of_nodes).collect()
+    }
+
+    /// With names of topics.
     pub(super) fn missing(&self) -> impl Iterator<Item = String> {
-        self.missing
-            .iter()
-            .flatten()
-            .take(NAMED_MAX)
-            .map(|part| format!("it lacks {part}"))
+        let damaged = self.last.iter().flat_map(|last| {
+            last.damage.iter().filter_map(|damage| {
+                let id = partition_of(damage)?;
+                Some(format!(
+                    "offsets {} to {} of partition {}/{}, in object {}",
+                    damage.start_offset,
+                    damage.end_offset - 1,
+                    last.topics.get(&id.topic.get())?.name,
+                    id.index,
+                    damage.key
+                ))
+            })
+        });
+        let parts = damaged.chain(self.missing.iter().flatten().cloned());
+        parts.take(NAMED_MAX).map(|part| format!("it lacks {part}"))
     }
 
     pub(super) fn partitions(&self, topic: TopicId) -> Vec<v1::ArchivedPartition> {
@@ -114,13 +159,9 @@ impl Progress {
                     start_offset: cut.log_start,
                     end_offset: cut.end_offset,
                     local_start_offset: cut.local_start.max(cut.log_start),
-                    archived_bytes: bytes_of(saved),
+                    archived_bytes: saved_bytes(saved),
                 })
             });
         described.collect()
     }
-}
-
-fn bytes_of(partition: &SavedPartition) -> u64 {
-    partition.index.iter().map(|entry| entry.bytes).sum()
 }

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use flotilla_archive::points::Successor;
 use flotilla_archive::{ArchiveError, Point, points};
 use flotilla_protocol::{ApiError, ErrorReason, v1};
 use flotilla_types::ErrorCode;
 use tokio::time::sleep;
 
+use crate::core::config::ArchiveConfig;
 use crate::core::node::Node;
 
 /// A cluster counts as lost after two intervals and this time without a point.
@@ -16,30 +18,29 @@ const SILENCE_MIN: Duration = Duration::from_secs(3);
 /// A restore does not wait longer.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 
-/// Takes the archive of this node over if it has the point of the restore. Returns the number of the recovery then.
-pub(super) async fn adopt(
+/// The point of the restore, if the archive of this node has it.
+pub(super) async fn own_point(
     node: &Node,
     request: &v1::BeginRestoreRequest,
-) -> Result<Option<u32>, ApiError> {
-    let Some(store) = node.config.archive.as_ref().map(|archive| &archive.store) else {
+) -> Result<Option<Point>, ApiError> {
+    let Some(config) = &node.config.archive else {
         return Ok(None);
     };
-    let failed = |error| {
-        ApiError::new(
-            ErrorCode::ConfigInvalid,
-            format!("node {} cannot use its archive {store}: {error}", node.id),
-        )
-        .with_reason(ErrorReason::ArchiveUnavailable)
-    };
-    let from = match points::read(store, request.point_number).await {
-        Ok(point) if point.id == request.point_id => point,
-        Ok(_) | Err(ArchiveError::Missing { .. }) => return Ok(None),
-        Err(error) => return Err(failed(error)),
-    };
-    let (head, origin) = (
-        points::head(store, from.number - 1).await.map_err(failed)?,
-        node.state().origin(),
-    );
+    let point = points::read_exactly(&config.store, request.point_number, request.point_id).await;
+    point.map_err(|error| unusable(node, config, &error))
+}
+
+/// Takes the archive of this node over. Returns the number of the recovery.
+pub(super) async fn adopt(
+    node: &Node,
+    config: &ArchiveConfig,
+    request: &v1::BeginRestoreRequest,
+    from: Point,
+) -> Result<u32, ApiError> {
+    let store = &config.store;
+    let failed = |error| unusable(node, config, &error);
+    let head = points::head(store, from.number - 1).await.map_err(failed)?;
+    let origin = node.state().origin();
     if let Some(last) = head
         .point
         .as_ref()
@@ -73,10 +74,22 @@ pub(super) async fn adopt(
             return refuse(format!("another cluster still writes to {store}: stop it"));
         }
     }
-    points::adopt(store, head, from, origin, node.now().as_millis())
+    let successor = Successor {
+        origin,
+        now_ms: node.now().as_millis(),
+        retention: config.retention,
+    };
+    points::adopt(store, head, from, successor)
         .await
-        .map(Some)
         .map_err(failed)
+}
+
+fn unusable(node: &Node, config: &ArchiveConfig, error: &ArchiveError) -> ApiError {
+    let message = format!(
+        "node {} cannot use its archive {}: {error}",
+        node.id, config.store
+    );
+    ApiError::new(ErrorCode::ConfigInvalid, message).with_reason(ErrorReason::ArchiveUnavailable)
 }
 
 /// How long the archive must stay unchanged from now on.

@@ -37,6 +37,7 @@ calls! {
     v1::CancelRestoreRequest, Administrator, Local, |_| Some(change("CancelRestore"));
     internal::SampleRequest, PeerPort, Local, |_| None;
     internal::ProbeArchiveRequest, PeerPort, Local, |_| None;
+    internal::SavePointRequest, PeerPort, Local, |_| None;
 }
 
 fn change(action: &'static str) -> Change {

@@ -3,14 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_protocol::internal::v1::{ProbeArchiveRequest, ProbeArchiveResponse};
+use flotilla_archive::points;
+use flotilla_protocol::internal::v1::{
+    ProbeArchiveRequest, ProbeArchiveResponse, SavePointRequest, SavePointResponse,
+};
 use flotilla_protocol::{ApiError, WireMessage};
 use flotilla_types::NodeId;
 use futures::future::join_all;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::Response;
 
 use super::BackupService;
+use crate::core::archive::{NodeArchive, owner_of};
 use crate::core::call::LocalCall;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -18,6 +22,10 @@ use crate::core::peers::call_peer;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A node reads a point after this many intervals.
+const PROOF_INTERVALS: u32 = 6;
+const SILENT: &str = "the store does not respond";
 /// With less free space beside its reserve, a node wants all archived records of tiered topics off its disk.
 const SPARE_DISK_BYTES: u64 = 2 << 30;
 
@@ -45,29 +53,88 @@ where
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-pub(crate) async fn probe_nodes(service: &BackupService) -> BTreeMap<NodeId, ProbeArchiveResponse> {
-    ask_all(service, ProbeArchiveRequest {}).await
+/// Asks all nodes whether they can read the archive.
+pub(crate) async fn probe_nodes(
+    service: &BackupService,
+    request: ProbeArchiveRequest,
+) -> BTreeMap<NodeId, ProbeArchiveResponse> {
+    ask_all(service, request).await
 }
 
 impl LocalCall for ProbeArchiveRequest {
     async fn handle(self, service: &BackupService, _: Origin) -> Result<Self::Response, ApiError> {
         let node = &service.node;
-        Ok(ProbeArchiveResponse {
-            problem: read_point(node).await.err(),
+        let mut response = ProbeArchiveResponse {
             is_short_of_space: !node.raft.has_room_for(SPARE_DISK_BYTES),
-        })
+            ..ProbeArchiveResponse::default()
+        };
+        let Some((archive, config)) = node.archive.as_ref().zip(node.config.archive.as_ref())
+        else {
+            response.problem = Some("archive.url is not set".to_owned());
+            return Ok(response);
+        };
+        response.retention_ms = config.retention.as_millis() as u64;
+        if self.point_number == 0 {
+            response.problem = read_any_point(node, archive).await.err();
+        } else {
+            let valid_for = PROOF_INTERVALS * config.interval;
+            response.problem = prove(archive, self, valid_for).await;
+            response.damage = archive.take_damage();
+        }
+        Ok(response)
     }
 }
 
-async fn read_point(node: &Node) -> Result<(), String> {
-    let archive = node.archive.as_ref().ok_or("archive.url is not set")?;
-    let point = timeout(
-        PROBE_TIMEOUT,
-        archive.reader.point(node.state().origin(), |_| true),
-    )
-    .await;
+impl LocalCall for SavePointRequest {
+    async fn handle(self, service: &BackupService, _: Origin) -> Result<Self::Response, ApiError> {
+        let round = async {
+            service
+                .node
+                .archive
+                .as_ref()?
+                .requests
+                .next_round()
+                .await
+                .into()
+        };
+        let is_saved = timeout(SAVE_TIMEOUT, round).await == Ok(Some(true));
+        Ok(SavePointResponse { is_saved })
+    }
+}
+
+/// Reads the point that the writer has named, unless this node has just read one. Returns the problem.
+async fn prove(
+    archive: &NodeArchive,
+    request: ProbeArchiveRequest,
+    valid_for: Duration,
+) -> Option<String> {
+    let last = archive.proof.lock().clone();
+    if last.is_some_and(|(at, problem)| problem.is_none() && at.elapsed() < valid_for) {
+        return None;
+    }
+    let point = points::exists(&archive.store, request.point_number, request.point_id);
+    let problem = match timeout(PROBE_TIMEOUT, point).await {
+        Ok(Ok(true)) => None,
+        Ok(Ok(false)) => Some(
+            "it does not find the last point: all nodes must reach the same bucket or directory"
+                .to_owned(),
+        ),
+        Ok(Err(error)) => Some(error.to_string()),
+        Err(_) => Some(SILENT.to_owned()),
+    };
+    *archive.proof.lock() = Some((Instant::now(), problem.clone()));
+    problem
+}
+
+async fn read_any_point(node: &Node, archive: &NodeArchive) -> Result<(), String> {
+    let last = archive.proof.lock().clone();
+    if let Some((_, Some(problem))) = last {
+        return Err(problem);
+    }
+    let owner = owner_of(&node.state());
+    let point = timeout(PROBE_TIMEOUT, archive.reader.point(&owner, |_| true)).await;
     point
-        .map_err(|_| "the store does not respond")?
+        .map_err(|_| SILENT)?
         .map(drop)
         .map_err(|error| error.to_string())
 }

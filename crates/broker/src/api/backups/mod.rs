@@ -8,6 +8,7 @@ mod link;
 mod loading;
 mod restore;
 mod sample;
+mod staying;
 mod stored;
 
 use std::sync::Arc;

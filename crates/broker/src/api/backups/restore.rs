@@ -7,21 +7,25 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_secrets::{UnsealError, is_sealed};
 use flotilla_state::ImagePart;
 use flotilla_state::metadata::{
-    MetadataCommand, MetadataOutcome, MetadataState, Restore, RestoreCommand, RestorePlan,
-    RestoreScope, RestoredTopic, WorkKind,
+    ArchiveInfo, ArchiveInfoCommand, ArchiveStanding, Graft, MetadataCommand, MetadataOutcome,
+    MetadataState, Restore, RestoreCommand, RestorePlan, RestoreScope, RestoredTopic, WorkKind,
 };
 use flotilla_types::TopicId;
 use tokio::time::Instant;
 
 use super::BackupService;
-use super::adoption::adopt;
+use super::adoption::{adopt, own_point};
+use super::staying::{archived_topics, require_room};
 use crate::api::stored_work::{PAUSED, is_deleted};
+use crate::core::archive::save_point;
 use crate::core::call::LocalCall;
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the last step waits for the first recovery point with the restored topics.
+const POINT_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl LocalCall for v1::LoadMetadataRequest {
     async fn handle(self, service: &BackupService, _: Origin) -> Result<Self::Response, ApiError> {
@@ -35,7 +39,11 @@ impl LocalCall for v1::LoadMetadataRequest {
 
 impl LocalCall for v1::FinishRestoreRequest {
     async fn handle(self, service: &BackupService, _: Origin) -> Result<Self::Response, ApiError> {
-        propose(&service.node, RestoreCommand::Finish(self.restore_id)).await
+        let node = &service.node;
+        let response = propose(node, RestoreCommand::Finish(self.restore_id)).await?;
+        // Records that have stayed in the archive can be read once a point has their topics. Readers retry until then.
+        save_point(node, POINT_TIMEOUT).await;
+        Ok(response)
     }
 }
 
@@ -50,6 +58,7 @@ impl LocalCall for v1::BeginRestoreRequest {
         let node = &service.node;
         node.catch_up().await?;
         let state = node.state();
+        errors::require_unretired(&state)?;
         let restore = require_restore(&state, self.restore_id)?;
         let saved = restore
             .saved()
@@ -64,18 +73,32 @@ impl LocalCall for v1::BeginRestoreRequest {
         let _ = after.apply(&MetadataCommand::Restore(RestoreCommand::Finish(
             self.restore_id,
         )));
-        let adopted = match plan.scope {
-            RestoreScope::Cluster(_) => Box::pin(adopt(node, &self)).await?,
-            RestoreScope::Topics | RestoreScope::TopicsAndAccess => None,
+        let is_cluster = matches!(plan.scope, RestoreScope::Cluster(_));
+        let point = if is_cluster || (self.may_leave_archived && can_graft(&state)) {
+            Box::pin(own_point(node, &self)).await?
+        } else {
+            None
         };
-        plan.scope = adopted.map_or(plan.scope, RestoreScope::Cluster);
+        let archived = point
+            .as_ref()
+            .map(|point| archived_topics(&plan, &saved, point));
+        let archived = archived.unwrap_or_default();
+        require_room(node, &self, &plan, &archived)?;
+        let adopted = point
+            .zip(node.config.archive.as_ref())
+            .filter(|_| is_cluster);
+        let has_adopted_archive = adopted.is_some();
+        if let Some((point, config)) = adopted {
+            plan.scope = RestoreScope::Cluster(Box::pin(adopt(node, config, &self, point)).await?);
+        }
         let response = v1::BeginRestoreResponse {
             hidden_topics: plan
                 .topics
                 .iter()
                 .map(|topic| restore.hidden_name(topic).to_string())
                 .collect(),
-            has_adopted_archive: adopted.is_some(),
+            has_adopted_archive,
+            archived_topics: archived,
             warnings: [
                 topic_warnings(&saved, &plan, self.taken_at_ms),
                 access_warnings(&saved, &after, plan.scope),
@@ -87,8 +110,43 @@ impl LocalCall for v1::BeginRestoreRequest {
             .concat(),
         };
         propose(node, RestoreCommand::Begin(self.restore_id, plan)).await?;
+        if !is_cluster && !response.archived_topics.is_empty() {
+            add_grafts(node, &self, &response.archived_topics).await?;
+        }
         Ok(response)
     }
+}
+
+/// Whether the writer of the archive can give a new topic the records of an earlier one.
+fn can_graft(state: &MetadataState) -> bool {
+    let info = state.archive_info();
+    state.format_level() >= ArchiveInfo::LEVEL
+        && info.standing == ArchiveStanding::Writing
+        && info.start.own_point > 0
+}
+
+async fn add_grafts(
+    node: &Node,
+    request: &v1::BeginRestoreRequest,
+    archived: &[u64],
+) -> Result<(), ApiError> {
+    let state = node.state();
+    let restore = require_restore(&state, request.restore_id)?;
+    let planned = restore.plan().into_iter().flat_map(|plan| &plan.topics);
+    let grafts = planned
+        .filter(|topic| archived.contains(&topic.id))
+        .filter_map(|topic| {
+            Some(Graft {
+                topic: state.topic_named(&restore.hidden_name(topic))?.id.get(),
+                point: request.point_number,
+                point_id: request.point_id,
+                saved_topic: topic.id,
+            })
+        });
+    let command = MetadataCommand::ArchiveInfo(ArchiveInfoCommand::AddGrafts(grafts.collect()));
+    node.propose(&command, Instant::now() + TIMEOUT)
+        .await
+        .map(drop)
 }
 
 pub(super) fn require_restore(state: &MetadataState, id: u64) -> Result<&Restore, ApiError> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_archive::Source;
+use flotilla_archive::{ArchiveError, Source};
 use flotilla_batch::RecordBatch;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Partition;
@@ -42,12 +42,12 @@ impl Source for BackupService {
     fn read(
         &self,
         request: v1::ReadStoredRequest,
-    ) -> BoxFuture<'_, Result<v1::ReadStoredResponse, String>> {
+    ) -> BoxFuture<'_, Result<v1::ReadStoredResponse, ArchiveError>> {
         Box::pin(async move {
             request
                 .handle(self, Origin::default())
                 .await
-                .map_err(|error| error.message)
+                .map_err(|error| ArchiveError::Source(error.message))
         })
     }
 }

@@ -81,6 +81,7 @@ impl CoordinatorCall for v1::CommitOffsetsRequest {
         origin: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
+        errors::require_unretired(&node.state())?;
         let member = if self.member_id.is_empty() {
             None
         } else {

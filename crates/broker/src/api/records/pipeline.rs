@@ -17,6 +17,7 @@ use flotilla_compute::Share;
 use flotilla_otlp::Produced;
 use flotilla_protocol::{ApiError, OffsetRange, v1};
 use flotilla_raft::{AppendChain, AppendError, Partition, ProposeError};
+use flotilla_state::metadata::OWN_TOPICS;
 use flotilla_state::partition::Rejection;
 use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicName};
 use futures::FutureExt;
@@ -301,8 +302,12 @@ impl Pipeline {
         if self.node.room() == RecordRoom::DiskFull {
             return Err(Outcome::Failed(errors::disk_full(self.node.id)));
         }
+        let state = self.node.state();
+        if !OWN_TOPICS.contains(&located.name.as_str()) {
+            errors::require_unretired(&state).map_err(Outcome::Failed)?;
+        }
         let (now, payload) = (self.node.now(), &arrival.payload);
-        let rules = BatchRules::of(arrival, &self.node.state(), located.topic);
+        let rules = BatchRules::of(arrival, &state, located.topic);
         let reading = Submission::read(
             &self.node,
             &self.schemas,
@@ -317,7 +322,7 @@ impl Pipeline {
             Err(_) => return Err(Outcome::Failed(not_checked_in_time())),
         };
         let submitted = Instant::now();
-        let unknown = UnknownProducer::of(arrival, self.node.state().format_level(), now);
+        let unknown = UnknownProducer::of(arrival, state.format_level(), now);
         let rule = unknown.rule(self.in_flight.len());
         let (started, deadline, intent) = (arrival.started, arrival.deadline, &arrival.intent);
         let terms = intent.terms(rule, &self.transactions, located, deadline);

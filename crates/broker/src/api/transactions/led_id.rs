@@ -123,6 +123,9 @@ impl LedId<'_> {
         &self,
         request: internal::EndTransactionRequest,
     ) -> Result<internal::EndTransactionResponse, TransactionError> {
+        if request.commits {
+            errors::require_unretired(&self.service.node.state())?;
+        }
         let decision = Decision {
             producer: read_producer(request.producer),
             verdict: read_verdict(request.commits),

@@ -1,5 +1,11 @@
 //! The loops of the archive. No acknowledgement waits for any of them.
 
+mod admission;
+mod archiver;
+mod checking;
+mod expiry;
+mod offloading;
+mod opening;
 mod reporting;
 mod tiering;
 mod writing;
@@ -23,7 +29,7 @@ pub(crate) async fn run(api: Arc<Api>) {
         tokio::join!(
             reporting::run(&api).boxed(),
             tiering::run(&api).boxed(),
-            writing::run(&api).boxed()
+            archiver::run(&api).boxed()
         );
     };
     api.node.stop.run_until_cancelled(loops).await;

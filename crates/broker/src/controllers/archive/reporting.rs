@@ -7,7 +7,9 @@ use metrics::{describe_counter, describe_gauge, gauge};
 use tokio::time::sleep;
 
 use crate::api::Api;
+use crate::core::archive::RETIRED_CONDITION;
 use crate::core::call::LocalCall;
+use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -47,6 +49,11 @@ pub(super) async fn run(api: &Api) {
             "restore-unfinished",
             restoring.then(|| "a restore is running, or was interrupted".to_owned()),
         );
+        let retired = node
+            .state()
+            .is_retired()
+            .then(|| errors::RETIRED.to_owned());
+        set_condition(node, RETIRED_CONDITION, retired);
         if node.config.archive.is_some() {
             point_at_ms = report(api, is_leader).await.unwrap_or(point_at_ms);
             gauge!(AGE).set((node.now().as_millis() - point_at_ms).max(0) as f64 / 1_000.0);
@@ -77,6 +84,13 @@ async fn report(api: &Api, is_leader: bool) -> Option<i64> {
             .filter(|_| status.state() == ArchiveState::Incomplete)
             .cloned(),
     );
+    // Only the writer has a last point here.
+    let damage = api.archive.progress.lock().damage();
+    let conditions = api.node.raft.conditions();
+    match damage {
+        Some(message) => conditions.raise("archive-unreadable", "objects", message),
+        None => conditions.clear("archive-unreadable", "objects"),
+    }
     status.last_point_at_ms
 }
 

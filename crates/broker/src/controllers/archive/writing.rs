@@ -1,218 +1,200 @@
-//! On the leader of the metadata: writes recovery points, and deletes old ones.
+//! On the leader of the metadata: writes recovery points.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_archive::{
-    Absent, ArchiveError, Point, Round, Writer, WriterConfig, find_absent, sweep,
-};
+use flotilla_archive::{ArchiveError, Point, Round, Writer, points};
 use flotilla_protocol::v1;
-use flotilla_state::metadata::MetadataState;
-use flotilla_types::Timestamp;
-use parking_lot::Mutex;
-use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until, timeout};
+use flotilla_state::metadata::{ArchiveInfoCommand, ArchiveStanding, Graft, WriterStart};
+use flotilla_types::TopicId;
+use tokio::time::{Instant, timeout_at};
 
-use crate::api::Api;
-use crate::api::archive::Progress;
+use super::archiver::{Archiver, Findings, RoundError};
+use super::opening::{open, register, require_writing};
 use crate::api::backups::take_cut;
-use crate::core::archive::memory_bytes;
 use crate::core::call::ApiService;
-use crate::core::config::ArchiveConfig;
 
 /// Without a complete cut for this long, incomplete recovery points are better than none. Elections take less time.
 const COMPLETENESS_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// The last point before a lost majority is kept this long, because it may have the only copy of records.
-const LOSS_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
-/// A sweep after a failure waits at most this long.
-const SWEEP_RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// The state of one leadership.
-struct Archiver<'a> {
-    api: &'a Api,
-    config: &'a ArchiveConfig,
-    /// What the last sweep has not found, until a round has copied it again.
-    absent: Mutex<Absent>,
-    /// Starts a sweep, because a round has missed an object.
-    loss: Notify,
+pub(super) async fn run(archiver: &Archiver<'_>) {
+    let interval = archiver.config.interval;
+    let requests = &archiver.archive.requests;
+    let mut writer = None;
+    let mut incomplete_since = None;
+    loop {
+        let begun_at = Instant::now();
+        let accepts_incomplete =
+            incomplete_since.is_some_and(|since| begun_at >= since + COMPLETENESS_TIMEOUT);
+        let was_open = writer.is_some();
+        let round = round(archiver, &mut writer, accepts_incomplete).await;
+        let is_complete = note_round(archiver, &round);
+        if !matches!(round, Ok(Round::Unfinished)) {
+            requests.note_round(begun_at, matches!(round, Ok(Round::Saved)));
+        }
+        let delay = match round {
+            Ok(Round::Saved) => {
+                incomplete_since.take_if(|_| is_complete);
+                interval
+            }
+            Ok(Round::Incomplete(_)) => {
+                incomplete_since.get_or_insert(begun_at);
+                RETRY_DELAY.min(interval)
+            }
+            Ok(Round::Unfinished) => Duration::ZERO,
+            // The next round finds out who else has written.
+            Err(RoundError::Archive(ArchiveError::Conflict { .. })) => Duration::ZERO,
+            Err(_) if was_open => RETRY_DELAY.min(interval),
+            Err(_) => COMPLETENESS_TIMEOUT.min(interval),
+        };
+        let _ = timeout_at(begun_at + delay, requests.until_wanted()).await;
+    }
 }
 
-pub(super) async fn run(api: &Api) {
-    let (node, Some(config)) = (&api.node, &api.node.config.archive) else {
-        return;
+/// Returns whether the last recovery point lacks nothing.
+fn note_round(archiver: &Archiver<'_>, round: &Result<Round, RoundError>) -> bool {
+    let mut progress = archiver.api.archive.progress.lock();
+    let error = round.as_ref().err().map(ToString::to_string);
+    if let Some(error) = error.as_ref().filter(|_| progress.error.is_none()) {
+        tracing::warn!(error, "cannot write a recovery point to the archive");
+    }
+    progress.error = error;
+    match round {
+        Ok(Round::Saved) => {
+            progress.missing = progress.last.as_ref().map(|last| last.missing.clone())
+        }
+        Err(RoundError::Contested | RoundError::Retired) => progress.missing = None,
+        Ok(_) | Err(_) => {}
+    }
+    progress.missing == Some(Vec::new())
+}
+
+/// After an error, there is no writer.
+async fn round(
+    archiver: &Archiver<'_>,
+    slot: &mut Option<Writer>,
+    accepts_incomplete: bool,
+) -> Result<Round, RoundError> {
+    let api = archiver.api;
+    api.backups.check_available().await?;
+    let known = slot.take();
+    require_writing(archiver).await?;
+    let cut = match known {
+        Some(_) => Some(take_cut(&api.backups).await?),
+        None => None,
     };
-    while let Some(leadership) = node
-        .metadata
-        .wait_leadership(|now| now.leader == Some(node.id))
-        .await
-    {
-        api.archive.progress.lock().began_at = Some(Instant::now());
-        let archiver = Archiver {
-            api,
-            config,
-            absent: Mutex::default(),
-            loss: Notify::new(),
-        };
-        tokio::select! {
-            () = archiver.write_points() => {}
-            () = archiver.sweep_regularly() => {}
-            changed = node.metadata.wait_leadership(|now| *now != leadership) => if changed.is_none() { return },
-        }
-        *api.archive.progress.lock() = Progress::default();
+    let known = known.filter(|writer| is_registered(archiver, writer));
+    let (mut writer, cut) = match known.zip(cut) {
+        Some(open) => open,
+        None => open(archiver).await?,
+    };
+    note_progress(archiver, &writer, &cut);
+    let findings = std::mem::take(&mut *archiver.findings.lock());
+    let round = write(archiver, &mut writer, &findings, &cut, accepts_incomplete).await;
+    if round.is_err() {
+        archiver.findings.lock().damage.extend(findings.damage);
     }
+    let round = round?;
+    note_progress(archiver, &writer, &cut);
+    record_point(archiver, &writer).await?;
+    *slot = Some(writer);
+    Ok(round)
 }
 
-impl Archiver<'_> {
-    async fn write_points(&self) {
-        let (mut writer, mut incomplete_since) = (None, None);
-        loop {
-            let (began, interval) = (Instant::now(), self.config.interval);
-            let accepts_incomplete =
-                incomplete_since.is_some_and(|since| began >= since + COMPLETENESS_TIMEOUT);
-            let round = self.round(&mut writer, accepts_incomplete).await;
-            let delay = {
-                let mut progress = self.api.archive.progress.lock();
-                progress.error = round.as_ref().err().cloned();
-                match round {
-                    Ok(Round::Saved) => {
-                        progress.missing = progress.last.as_ref().map(|last| last.missing.clone());
-                        incomplete_since.take_if(|_| progress.missing == Some(Vec::new()));
-                        interval
-                    }
-                    Ok(Round::Incomplete(_)) => {
-                        incomplete_since.get_or_insert(began);
-                        RETRY_DELAY.min(interval)
-                    }
-                    Ok(Round::Unfinished) => Duration::ZERO,
-                    Err(_) => COMPLETENESS_TIMEOUT.min(interval),
-                }
-            };
-            sleep_until(began + delay).await;
-        }
-    }
-
-    async fn round(
-        &self,
-        writer: &mut Option<Writer>,
-        accepts_incomplete: bool,
-    ) -> Result<Round, String> {
-        let backups = &*self.api.backups;
-        backups
-            .check_available()
-            .await
-            .map_err(|error| error.message)?;
-        let cut = take_cut(backups).await.map_err(|error| error.message)?;
-        self.note(writer.as_ref(), &cut);
-        let written = async {
-            let mut open = match writer.take() {
-                Some(open) => open,
-                None => Writer::open(self.config.store.clone(), self.writer_config(), &cut).await?,
-            };
-            self.note(Some(&open), &cut);
-            let repaired = self.absent.lock().clone();
-            open.repair(&repaired);
-            let round = open.write(&cut, backups, accepts_incomplete).await?;
-            self.forget(&repaired);
-            self.note(Some(writer.insert(open)), &cut);
-            Ok(round)
-        };
-        written.await.map_err(|error: ArchiveError| {
-            if error.is_loss() {
-                self.loss.notify_one();
-            }
-            error.to_string()
-        })
-    }
-
-    /// A sweep may have found more during the repair.
-    fn forget(&self, repaired: &Absent) {
-        let mut absent = self.absent.lock();
-        if *absent == *repaired {
-            *absent = Absent::default();
-        }
-    }
-
-    fn writer_config(&self) -> WriterConfig {
-        WriterConfig {
-            interval: Some(self.config.interval),
-            retention: self.config.retention,
-            memory_bytes: memory_bytes(),
-            is_selection: false,
-        }
-    }
-
-    fn note(&self, writer: Option<&Writer>, cut: &v1::Cut) {
-        let mut progress = self.api.archive.progress.lock();
-        if let Some(writer) = writer {
-            progress.last = writer.last().cloned();
-        }
-        progress.waiting_bytes = Writer::waiting_bytes(progress.last.as_deref(), cut);
-    }
-
-    async fn sweep_regularly(&self) {
-        let interval = (self.config.retention / 4).max(self.config.interval);
-        let (mut delay, mut known) = (RETRY_DELAY, Absent::default());
-        loop {
-            let _ = timeout(delay, self.loss.notified()).await;
-            let swept = self.sweep(&mut known).await;
-            delay = match swept {
-                Ok(false) => RETRY_DELAY,
-                Ok(true) => interval,
-                Err(_) => interval.min(SWEEP_RETRY_DELAY),
-            };
-            if swept != Ok(false) {
-                let error = swept
-                    .err()
-                    .map(|error| format!("the check of the archive has failed: {error}"));
-                self.api.archive.progress.lock().sweep_error = error;
-            }
-        }
-    }
-
-    /// Returns false if this is not the time for it: only a cluster that has just written a point knows that it owns the archive.
-    async fn sweep(&self, known: &mut Absent) -> Result<bool, ArchiveError> {
-        let (node, store) = (&self.api.node, &self.config.store);
-        let Some(last) = self.confirmed_point() else {
-            return Ok(false);
-        };
-        let absent = find_absent(store, &last).await?;
-        let missing = absent.key.clone();
-        // What is still absent after a repair is not on the disks either.
-        if std::mem::replace(known, absent.clone()) != absent {
-            *self.absent.lock() = absent;
-        }
-        if let Some(last) = self
-            .confirmed_point()
-            .filter(|_| node.agreed_time.is_agreed())
-        {
-            let now = node
-                .deletion_time()
-                .get()
-                .min(Timestamp::from_millis(last.written_at_ms));
-            let oldest = now.minus_millis(self.config.retention.as_millis() as u64);
-            let oldest = recent_loss(&node.state(), now).map_or(oldest, |loss| loss.min(oldest));
-            sweep(store, &last, oldest.as_millis()).await?;
-        }
-        missing.map_or(Ok(true), |key| Err(ArchiveError::Missing { key }))
-    }
-
-    fn confirmed_point(&self) -> Option<Arc<Point>> {
-        let progress = self.api.archive.progress.lock();
-        progress
-            .last
-            .clone()
-            .filter(|_| progress.missing.is_some() && progress.error.is_none())
-    }
+/// A writer from before format level 3 is not, and a restore of the cluster forgets all writers.
+fn is_registered(archiver: &Archiver<'_>, writer: &Writer) -> bool {
+    let state = archiver.api.node.state();
+    let writers = &state.archive_info().writers;
+    !archiver.keeps_info() || writer.id().is_some_and(|id| writers.contains(&id))
 }
 
-/// The time of the first recent recovery from a lost majority.
-fn recent_loss(state: &MetadataState, now: Timestamp) -> Option<Timestamp> {
-    let recoveries = state
-        .recoveries()
+async fn write(
+    archiver: &Archiver<'_>,
+    writer: &mut Writer,
+    findings: &Findings,
+    cut: &v1::Cut,
+    accepts_incomplete: bool,
+) -> Result<Round, RoundError> {
+    findings.pass_to(writer);
+    if let Some(id) = archiver.api.node.state().last_restore_id() {
+        writer.note_restore(id);
+    }
+    graft(archiver, writer, cut).await?;
+    let source = &*archiver.api.backups;
+    Ok(writer.write(cut, source, accepts_incomplete).await?)
+}
+
+/// Gives the topics whose restore has ended their records.
+async fn graft(
+    archiver: &Archiver<'_>,
+    writer: &mut Writer,
+    cut: &v1::Cut,
+) -> Result<(), RoundError> {
+    let state = archiver.api.node.state();
+    let is_restored = |graft: &Graft| cut.topics.iter().any(|topic| topic.id == graft.topic);
+    let is_over =
+        |graft: &&Graft| is_restored(graft) || state.topic(TopicId::new(graft.topic)).is_none();
+    let due: Vec<_> = state.archive_info().grafts.iter().filter(is_over).collect();
+    if due.is_empty() {
+        return Ok(());
+    }
+    let has_topic = |graft: &Graft| {
+        writer
+            .last()
+            .is_some_and(|last| last.topics.contains_key(&graft.topic))
+    };
+    let open: Vec<_> = due
         .iter()
-        .filter(|one| !one.survivors.is_empty());
-    recoveries
-        .map(|one| one.at)
-        .find(|at| *at > now.minus_millis(LOSS_RETENTION_MS))
+        .filter(|graft| is_restored(graft) && !has_topic(graft))
+        .collect();
+    for grafts in open.chunk_by(|first, second| first.point_id == second.point_id) {
+        let from =
+            points::read_exactly(&archiver.config.store, grafts[0].point, grafts[0].point_id);
+        // Without it, the following points name the records as missing.
+        if let Some(from) = from.await? {
+            let ids = grafts.iter().map(|graft| (graft.saved_topic, graft.topic));
+            writer.graft(from, &Vec::from_iter(ids)).await?;
+        }
+    }
+    archiver.api.archive.check_wanted.notify_one();
+    let done = due.iter().map(|graft| graft.topic).collect();
+    Ok(archiver
+        .record(ArchiveInfoCommand::RemoveGrafts(done))
+        .await?)
+}
+
+/// Records what the first point of a writer has proved.
+async fn record_point(archiver: &Archiver<'_>, writer: &Writer) -> Result<(), RoundError> {
+    let state = archiver.api.node.state();
+    let info = state.archive_info();
+    if info.standing == ArchiveStanding::Claiming {
+        archiver
+            .record(ArchiveInfoCommand::SetStanding(ArchiveStanding::Writing))
+            .await?;
+    }
+    if let Some(last) = writer
+        .last()
+        .filter(|_| writer.id().is_some() && info.start.own_point == 0)
+    {
+        let start = WriterStart {
+            location: archiver.config.store.to_string(),
+            own_point: last.number,
+            last_point: last.number,
+            recovery: last.recovery,
+        };
+        register(archiver, start).await?;
+    }
+    Ok(())
+}
+
+fn note_progress(archiver: &Archiver<'_>, writer: &Writer, cut: &v1::Cut) {
+    let mut progress = archiver.api.archive.progress.lock();
+    let damage_count = |point: Option<&Arc<Point>>| point.map_or(0, |point| point.damage.len());
+    // A point names only some of the damage of a partition.
+    if damage_count(writer.last()) < damage_count(progress.last.as_ref()) {
+        archiver.api.archive.check_wanted.notify_one();
+    }
+    progress.last = writer.last().cloned();
+    progress.note_cut(cut);
 }

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::founding::found_if_new;
 use super::placing::await_first_zones;
+use crate::core::archive::save_before_deletion;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::peers::call_peer;
@@ -75,6 +76,7 @@ impl Node {
         Box::pin(async move {
             self.refuse_later_settings(command).await?;
             await_first_zones(self, command, deadline).await;
+            save_before_deletion(self, command).await;
             let marked = partitions::marked(self, command);
             let command = marked.as_ref().unwrap_or(command);
             loop {

@@ -2,8 +2,11 @@
 
 use std::ops::Range;
 
+use bytes::{Bytes, BytesMut};
+use flotilla_batch::RecordBatch;
+use flotilla_state::partition::RewrittenBatch;
 use flotilla_storage::GroupLog;
-use flotilla_types::{Offset, Timestamp};
+use flotilla_types::{LeaderEpoch, Offset, Term, Timestamp};
 
 use super::{Batches, Cursor, ReadError, local_start, read_local};
 use crate::archive::{Archive, CommittedBatches};
@@ -39,16 +42,24 @@ pub(crate) async fn read(
         read => return read,
     };
     let read = batches(log, cell, from.0, bytes_max).await?.ok_or(error)?;
+    let epoch = cell.published().applied_term.map(Term::to_leader_epoch);
+    let served = |stored: RewrittenBatch| with_epoch_at_most(stored.batch, epoch);
     Ok(Batches {
-        batches: read
-            .batches
-            .into_iter()
-            .map(|one| one.batch.into_bytes())
-            .collect(),
+        batches: read.batches.into_iter().map(served).collect(),
         next_offset: read.next_offset,
         has_gaps: true,
         cursor: None,
     })
+}
+
+/// A restored topic has the archived records of an earlier one. Kafka's clients would wait for a leader with their epoch.
+fn with_epoch_at_most(batch: RecordBatch, epoch: Option<LeaderEpoch>) -> Bytes {
+    let Some(epoch) = epoch.filter(|epoch| batch.leader_epoch() > *epoch) else {
+        return batch.into_bytes();
+    };
+    let mut stamped = BytesMut::new();
+    batch.stamp_into(batch.base_offset(), epoch, &mut stamped);
+    stamped.freeze()
 }
 
 /// `None` unless the record is only in the archive.

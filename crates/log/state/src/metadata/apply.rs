@@ -81,6 +81,7 @@ impl MetadataState {
             MetadataCommand::ChangeAccess { grant, revoke } => self.change_access(grant, revoke),
             MetadataCommand::KafkaAdmin(command) => self.apply_kafka_admin(command),
             MetadataCommand::Restore(command) => self.apply_restore(command),
+            MetadataCommand::ArchiveInfo(command) => Ok(self.apply_archive_info(command)),
             MetadataCommand::AddKey { key } => self.add_key(key),
             MetadataCommand::RemoveKey { name } => self.remove_key(name),
             MetadataCommand::RaiseFormatLevel { level, founding } => {

@@ -11,7 +11,7 @@ use super::kafka_admin::KafkaAdminCommand;
 use super::quotas::{OnBehalf, QuotaUpdate};
 use super::replicas::ReplicaCommand;
 use super::work::WorkCommand;
-use super::{FormatLevel, NodeDuty, RestoreCommand, TransactionPart};
+use super::{ArchiveInfoCommand, FormatLevel, NodeDuty, RestoreCommand, TransactionPart};
 use crate::access::{AccessKey, AccessRule};
 use crate::{DecodeError, wire};
 
@@ -129,6 +129,8 @@ pub enum MetadataCommand {
     KafkaAdmin(KafkaAdminCommand),
     /// From format level 2 on.
     Restore(RestoreCommand),
+    /// From format level 3 on.
+    ArchiveInfo(ArchiveInfoCommand),
 }
 
 impl MetadataCommand {

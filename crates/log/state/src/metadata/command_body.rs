@@ -15,7 +15,7 @@ use super::quotas::{OnBehalfBody, QuotaUpdateBody};
 use super::replicas::ReplicaCommandBody;
 use super::staging::PartImage;
 use super::work::WorkCommandBody;
-use super::{FormatLevel, MetadataCommand, NodeDuty, RestoreCommand};
+use super::{ArchiveInfoCommand, FormatLevel, MetadataCommand, NodeDuty, RestoreCommand};
 use crate::{DecodeError, wire};
 
 #[derive(Encode, Decode)]
@@ -164,6 +164,8 @@ pub(super) enum CommandBody {
     KafkaAdmin(#[n(0)] KafkaAdminBody),
     #[n(31)]
     Restore(#[n(0)] RestoreCommand),
+    #[n(32)]
+    ArchiveInfo(#[n(0)] ArchiveInfoCommand),
 }
 
 impl CommandBody {
@@ -260,6 +262,7 @@ impl CommandBody {
             },
             MetadataCommand::KafkaAdmin(command) => Self::KafkaAdmin(KafkaAdminBody::of(command)),
             MetadataCommand::Restore(command) => Self::Restore(command),
+            MetadataCommand::ArchiveInfo(command) => Self::ArchiveInfo(command),
             MetadataCommand::AddKey { key } => Self::AddKey {
                 key: KeyImage::of(&key),
             },
@@ -376,6 +379,7 @@ impl CommandBody {
             },
             Self::KafkaAdmin(body) => MetadataCommand::KafkaAdmin(body.read(WHAT)?),
             Self::Restore(command) => MetadataCommand::Restore(command),
+            Self::ArchiveInfo(command) => MetadataCommand::ArchiveInfo(command),
             Self::AddKey { key } => MetadataCommand::AddKey {
                 key: key.read(WHAT)?,
             },

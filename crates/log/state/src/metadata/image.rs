@@ -20,7 +20,10 @@ use super::staging::{PartImage, Staged};
 use super::state::partition_id;
 use super::topic::is_same_set;
 use super::work::WorkImage;
-use super::{FormatLevel, MetadataState, Node, NodeDuty, Partition, Restore, SchemaVersion, Topic};
+use super::{
+    ArchiveInfo, FormatLevel, MetadataState, Node, NodeDuty, Partition, Restore, SchemaVersion,
+    Topic,
+};
 use crate::limits::{COORDINATORS, SCHEMA_VERSIONS_MAX};
 use crate::recovery::RecoveryImage;
 use crate::{DecodeError, wire};
@@ -74,6 +77,9 @@ struct StateImage {
     first_founding: Option<u64>,
     #[n(23)]
     restore: Option<Restore>,
+    /// `None` if it is empty. From format level 3 on.
+    #[n(24)]
+    archive_info: Option<ArchiveInfo>,
 }
 
 #[derive(Encode, Decode)]
@@ -180,6 +186,8 @@ impl MetadataState {
             founding: self.founding.map(FoundingId::get),
             first_founding: self.first_founding.map(FoundingId::get),
             restore: self.restore.as_deref().cloned(),
+            archive_info: Some(self.archive_info().clone())
+                .filter(|info| *info != ArchiveInfo::default()),
             work: WorkImage::unless_untouched(&self.work),
             recoveries: (!self.recoveries.is_empty()).then(|| recoveries.collect()),
         };
@@ -200,6 +208,7 @@ impl MetadataState {
             founding: image.founding.map(FoundingId::new),
             first_founding: image.first_founding.map(FoundingId::new),
             restore: image.restore.map(Arc::new),
+            archive_info: image.archive_info.unwrap_or_default().into(),
             ..Self::new()
         };
         for node in image.nodes {

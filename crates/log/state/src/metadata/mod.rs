@@ -12,6 +12,7 @@
 mod access;
 mod access_image;
 mod apply;
+mod archive_info;
 mod command;
 mod command_body;
 mod format_level;
@@ -42,6 +43,7 @@ mod moves_test;
 #[cfg(test)]
 mod test_commands;
 
+pub use archive_info::{ArchiveInfo, ArchiveInfoCommand, ArchiveStanding, Graft, WriterStart};
 pub use command::MetadataCommand;
 pub use flotilla_types::NodeDuty;
 pub use format_level::FormatLevel;
@@ -55,7 +57,7 @@ pub use placement::{
 pub use quotas::{OnBehalf, QuotaTable, QuotaUpdate};
 pub use recovery::Succession;
 pub use replicas::{ChosenReplicas, NewFactor, ReplicaCommand, Zone, Zones};
-pub use restore::{Restore, RestoreCommand, RestorePlan, RestoreScope, RestoredTopic};
+pub use restore::{OWN_TOPICS, Restore, RestoreCommand, RestorePlan, RestoreScope, RestoredTopic};
 pub use staging::TransactionPart;
 pub use state::MetadataState;
 pub use topic::{Partition, SchemaVersion, Topic};

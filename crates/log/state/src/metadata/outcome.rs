@@ -293,6 +293,7 @@ impl MetadataChange {
             | Self::MoveFinished { .. }
             | Self::FormatLevel
             | Self::GroupSettings
+            | Self::ArchiveInfo
             | Self::Work
             | Self::Access => false,
         }
@@ -315,6 +316,7 @@ impl MetadataChange {
             | Self::Placement { .. }
             | Self::FormatLevel
             | Self::GroupSettings
+            | Self::ArchiveInfo
             | Self::Work
             | Self::MoveFinished { .. } => false,
         }
@@ -339,6 +341,7 @@ impl MetadataChange {
             | Self::MoveFinished { .. }
             | Self::FormatLevel
             | Self::GroupSettings
+            | Self::ArchiveInfo
             | Self::Work
             | Self::Access => false,
         }
@@ -387,6 +390,8 @@ pub enum MetadataChange {
     Restore,
     /// The settings of a group have changed.
     GroupSettings,
+    /// The cluster knows something else about its archive.
+    ArchiveInfo,
     /// Subscriptions or connectors are different.
     Work,
 }

@@ -11,8 +11,8 @@ use flotilla_types::{
 use super::staging::Staged;
 use super::totals::Totals;
 use super::{
-    FormatLevel, GroupSettings, Node, NodeDuty, Partition, QuotaTable, Restore, Topic, WorkTable,
-    Zones,
+    ArchiveInfo, FormatLevel, GroupSettings, Node, NodeDuty, Partition, QuotaTable, Restore, Topic,
+    WorkTable, Zones,
 };
 use crate::access::{AccessKeys, AccessRules};
 use crate::limits::COORDINATORS;
@@ -48,6 +48,7 @@ pub struct MetadataState {
     /// The founding ID before the first recovery, if there was one.
     pub(super) first_founding: Option<FoundingId>,
     pub(super) restore: Option<Arc<Restore>>,
+    pub(super) archive_info: Arc<ArchiveInfo>,
     /// Derived from `topics`, as is `partition_of_group`.
     pub(super) topic_by_name: SharedMap<TopicName, TopicId>,
     pub(super) partition_of_group: SharedMap<RaftGroupId, PartitionId>,
@@ -84,6 +85,7 @@ impl MetadataState {
             recoveries: Vec::new(),
             first_founding: None,
             restore: None,
+            archive_info: Arc::default(),
             topic_by_name: SharedMap::new(),
             partition_of_group: SharedMap::new(),
         }

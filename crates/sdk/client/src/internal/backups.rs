@@ -5,10 +5,10 @@ use std::time::Duration;
 
 pub use flotilla_protocol::limits::IMAGE_PART_BYTES_MAX;
 pub use flotilla_protocol::v1::{
-    BeginRestoreRequest, BeginRestoreResponse, CancelRestoreRequest, Cut, FinishRestoreRequest,
-    ImagePart, LoadCoordinatorRequest, LoadMetadataRequest, LoadPartitionRequest, PartitionCut,
-    ReadStoredRequest, ReadStoredResponse, RestoreScope, RestoreStepResponse, RestoredTopic,
-    TakeCutRequest,
+    ArchiveAction, BeginRestoreRequest, BeginRestoreResponse, CancelRestoreRequest,
+    ControlArchiveRequest, Cut, FinishRestoreRequest, ImagePart, LoadCoordinatorRequest,
+    LoadMetadataRequest, LoadPartitionRequest, PartitionCut, ReadStoredRequest, ReadStoredResponse,
+    RestoreScope, RestoreStepResponse, RestoredTopic, TakeCutRequest,
 };
 use flotilla_protocol::{ApiError, Rpc, WireMessage};
 use flotilla_types::ErrorCode;
@@ -20,7 +20,7 @@ use crate::core::{Call, Core};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The calls of `flotilla.v1.Backups`.
+/// The calls of `flotilla.v1.Backups`, and `ControlArchive`.
 #[derive(Clone, Debug)]
 pub struct Backups {
     core: Arc<Core>,
@@ -48,7 +48,7 @@ fn explain(status: Status) -> Status {
     match status.code() {
         Code::Unimplemented => ApiError::new(
             ErrorCode::ConfigInvalid,
-            "this node does not support backup format 2: upgrade it",
+            "this node does not support backup format 2, or this command: upgrade it",
         )
         .into(),
         _ => status,

@@ -3,11 +3,15 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
-use flotilla_archive::ArchiveCredentials;
+use flotilla_archive::{ArchiveCredentials, ArchiveLocation, ArchiveStore};
 use flotilla_client::TopicName;
 
+use crate::error::CommandError;
 use crate::records::Start;
 use crate::values::parse_duration;
+
+/// For how long a command waits for a store that has responded before.
+const PATIENCE: Duration = Duration::from_secs(600);
 
 #[derive(Args, Clone, Debug)]
 pub struct BackupArgs {
@@ -37,6 +41,9 @@ pub struct RestoreArgs {
     /// Use the last recovery point until this time: RFC 3339, or a time before now such as -10m [default: the latest]
     #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
     pub(super) at: Option<Start>,
+    /// Use the recovery point with this number, which `archive points` shows
+    #[arg(long, value_name = "N", conflicts_with = "at")]
+    pub(super) point: Option<u64>,
     /// Restore only this topic, even if it was deleted, with the offsets of its groups; can be repeated [default: everything]
     #[arg(long = "topic", value_name = "TOPIC", value_parser = TopicName::parse)]
     pub(super) topics: Vec<TopicName>,
@@ -52,7 +59,13 @@ pub struct RestoreArgs {
     /// Set retention_ms=-1 on the topics, so that the records of an old backup are not deleted for their age
     #[arg(long)]
     pub(super) keep_expired: bool,
-    /// Continue the archive at once, without waiting to see that its cluster is gone. If that one runs, it loses its archive
+    /// Load the records of tiered topics onto the disks, although the archive of the cluster has them
+    #[arg(long, requires = "topics")]
+    pub(super) load: bool,
+    /// Begin even if the records, before compression, are larger than the free disk space
+    #[arg(long)]
+    pub(super) ignore_disk_space: bool,
+    /// Continue the archive at once, without asking or waiting to see that its cluster is gone. If that one runs, it is retired
     #[arg(long, conflicts_with_all = ["topics", "check"])]
     pub(super) take_over: bool,
     /// Only read and verify every object; needs no cluster
@@ -70,6 +83,23 @@ pub(super) struct BucketArgs {
     /// The source of the credentials for a bucket: environment, file:PATH, platform or none
     #[arg(long, value_name = "SOURCE", value_parser = ArchiveCredentials::parse, default_value = "environment")]
     pub(super) credentials: ArchiveCredentials,
+}
+
+impl BucketArgs {
+    pub(super) fn open(&self, location: &ArchiveLocation) -> Result<ArchiveStore, CommandError> {
+        Ok(ArchiveStore::open(location, &self.credentials)?.with_patience(PATIENCE))
+    }
+
+    /// It creates no directory.
+    pub(super) fn open_existing(&self, url: &str) -> Result<ArchiveStore, CommandError> {
+        match ArchiveLocation::parse(url)? {
+            ArchiveLocation::Directory(path) if !path.exists() => Err(CommandError::file(format!(
+                "{} is not a backup: it does not exist",
+                path.display()
+            ))),
+            location => self.open(&location),
+        }
+    }
 }
 
 fn parse_time(text: &str) -> Result<Start, &'static str> {

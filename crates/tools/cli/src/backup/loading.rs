@@ -1,6 +1,8 @@
 //! Reads the records and images of a recovery point, and sends them to a cluster.
 
+use std::convert::Infallible;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_archive::{
@@ -11,6 +13,7 @@ use flotilla_client::internal::backups::{
     LoadPartitionRequest, PartitionCut,
 };
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use tokio::time::sleep;
 
 use super::progress::Progress;
 use super::selection::Chosen;
@@ -19,6 +22,7 @@ use crate::error::CommandError;
 /// Number of partitions that are loaded concurrently, and of the extents that each downloads in advance.
 const PARTITIONS_MAX: usize = 8;
 const EXTENTS_AHEAD: usize = 3;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A restore that has begun.
 pub(super) struct Target<'a> {
@@ -51,33 +55,45 @@ impl Loader<'_, '_> {
                 partition: index as u32,
                 ..Default::default()
             };
-            self.load_partition(
-                topics[nth].saved,
-                &topics[nth].saved.partitions[index],
-                request,
-            )
+            self.load_partition(&topics[nth], &topics[nth].saved.partitions[index], request)
         });
-        loads
-            .buffer_unordered(PARTITIONS_MAX)
-            .try_collect()
-            .boxed()
-            .await
+        tokio::select! {
+            loaded = loads.buffer_unordered(PARTITIONS_MAX).try_collect().boxed() => loaded,
+            never = self.report_waiting() => match never {},
+        }
+    }
+
+    async fn report_waiting(&self) -> Infallible {
+        let mut was_waiting = false;
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let failure = self.store.awaited_failure();
+            if let Some(failure) = failure.as_ref().filter(|_| !was_waiting)
+                && let Ok(mut progress) = self.progress.lock()
+            {
+                progress
+                    .output
+                    .note(format_args!("trying again, because {failure}"));
+            }
+            was_waiting = failure.is_some();
+        }
     }
 
     async fn load_partition(
         &self,
-        topic: &SavedTopic,
+        chosen: &Chosen<'_>,
         saved: &SavedPartition,
         mut request: LoadPartitionRequest,
     ) -> Result<(), CommandError> {
+        let topic = chosen.saved;
         let mut end = PartitionCut {
             local_start: 0,
             ..saved.cut.clone().unwrap_or_default()
         };
-        let is_adopted = self
+        if self
             .target
-            .is_some_and(|target| target.begun.has_adopted_archive);
-        if is_adopted && !topic.is_internal && !topic.is_compacted {
+            .is_some_and(|target| target.leaves_archived(chosen))
+        {
             end.local_start = end.end_offset;
             self.count(
                 topic,
@@ -144,6 +160,14 @@ impl Loader<'_, '_> {
 }
 
 impl Target<'_> {
+    /// Whether the records of a topic stay in the archive of the cluster.
+    pub(super) fn leaves_archived(&self, topic: &Chosen<'_>) -> bool {
+        // A node of release 0.2.0 names no topics.
+        let is_adopted =
+            self.begun.has_adopted_archive && !topic.saved.is_internal && !topic.saved.is_compacted;
+        is_adopted || self.begun.archived_topics.contains(&topic.id)
+    }
+
     pub(super) async fn load_coordinators(&self, point: &Point) -> Result<(), CommandError> {
         for (position, image) in point.coordinators.iter().enumerate() {
             for part in parts(image) {

@@ -3,6 +3,7 @@
 
 mod arguments;
 mod format_1;
+pub(crate) mod listing;
 mod loading;
 mod progress;
 mod restore;

@@ -3,8 +3,10 @@
 use std::fmt::Display;
 use std::time::Instant;
 
+use flotilla_client::TopicName;
 use serde::{Deserialize, Serialize};
 
+use crate::Exit;
 use crate::error::CommandError;
 use crate::output::{Output, OutputFormat};
 
@@ -20,6 +22,18 @@ pub(super) struct Gaps {
 }
 
 impl Gaps {
+    /// Leaves out the partitions of other topics. No names mean all topics.
+    pub(super) fn limit_to(&mut self, topics: &[TopicName]) {
+        self.unread.retain(|part| {
+            let named = part
+                .split_once("partition ")
+                .and_then(|(_, rest)| rest.split_once('/'));
+            let is_chosen =
+                |(name, _): (&str, &str)| topics.iter().any(|topic| topic.as_str() == name);
+            topics.is_empty() || named.is_none_or(is_chosen)
+        });
+    }
+
     pub(super) fn warn(&self, output: &mut Output) {
         if let Some(reason) = &self.may_be_behind {
             output.note(format_args!(
@@ -65,7 +79,8 @@ impl<'a> Progress<'a> {
         }
     }
 
-    pub(super) fn finish(self, result: &str, format: OutputFormat) -> Result<(), CommandError> {
+    /// The exit code says whether something is missing.
+    pub(super) fn finish(self, result: &str, format: OutputFormat) -> Result<Exit, CommandError> {
         let Self {
             output,
             topics,
@@ -79,10 +94,12 @@ impl<'a> Progress<'a> {
         if gaps.may_be_behind.is_some() {
             remark += "; made without a majority, may be behind";
         }
+        let mut exit = Exit::Done;
         if !gaps.unread.is_empty() {
             remark += "; incomplete";
+            exit = Exit::Partial;
         }
-        match format {
+        let printed = match format {
             OutputFormat::Table => output.line(format_args!(
                 "{result}: topics: {topics}, records: {records}{remark}"
             )),
@@ -92,7 +109,8 @@ impl<'a> Progress<'a> {
                 topics,
                 gaps,
             }),
-        }
+        };
+        printed.map(|()| exit)
     }
 }
 

@@ -1,9 +1,12 @@
 //! `restore`: loads a recovery point into hidden topics, and then shows all of it at once. It never writes to a topic that exists.
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_archive::{ArchiveLocation, ArchiveStore, Point, find_absent, read_blob};
+use flotilla_archive::{ArchiveLocation, ArchiveStore, Point, find_absent, read_blob, saved_bytes};
+use flotilla_client::admin::ArchiveState;
 use flotilla_client::internal::backups::{
     Backups, BeginRestoreRequest, CancelRestoreRequest, FinishRestoreRequest, LoadMetadataRequest,
     RestoreScope, RestoredTopic,
@@ -14,10 +17,11 @@ use super::arguments::RestoreArgs;
 use super::format_1;
 use super::loading::{Loader, Target, parts};
 use super::progress::Progress;
-use super::selection::{Chosen, choose, find_point, is_format_2, skip_existing};
+use super::selection::{Chosen, Points, choose, is_format_2, skip_existing};
 use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::Output;
+use crate::prompt::{Confirmation, Prompt};
 use crate::{Exit, GlobalOptions};
 
 /// A step may wait for thousands of new partitions, or until the lost cluster has been silent for long enough.
@@ -29,6 +33,7 @@ struct Restore<'a> {
     point: &'a Point,
     topics: Vec<Chosen<'a>>,
     id: u64,
+    may_leave_archived: bool,
 }
 
 pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit, CommandError> {
@@ -42,22 +47,18 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
         return Ok(Exit::Done);
     };
     match &ArchiveLocation::parse(source)? {
-        ArchiveLocation::Directory(path) if !path.exists() => Err(CommandError::file(format!(
-            "{} is not a backup: it does not exist",
-            path.display()
-        ))),
-        ArchiveLocation::Directory(path) if !is_format_2(path) => {
-            if args.at.is_some() || args.new_name.is_some() {
+        ArchiveLocation::Directory(path) if path.exists() && !is_format_2(path) => {
+            if args.at.is_some() || args.point.is_some() || args.new_name.is_some() {
                 return Err(CommandError::file(format!(
-                    "{} has no backup of format 2, which --at and --as need",
+                    "{} has no backup of format 2, which --at, --point and --as need",
                     path.display()
                 )));
             }
             format_1::restore(path, &args, context).await
         }
-        location => {
-            Box::pin(restore(
-                &ArchiveStore::open(location, &args.bucket.credentials)?,
+        _ => {
+            Box::pin(restore_all(
+                &args.bucket.open_existing(source)?,
                 &args,
                 context,
             ))
@@ -66,68 +67,146 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
     }
 }
 
-async fn restore(
+/// Each deleted topic has its own last point, and therefore its own restore.
+async fn restore_all(
     store: &ArchiveStore,
     args: &RestoreArgs,
-    context: Context<'_>,
+    mut context: Context<'_>,
 ) -> Result<Exit, CommandError> {
-    let Context { global, output, .. } = context;
-    let point = &find_point(store, args, global.now(), output).await?;
+    let points = &Points::read(store).await?;
+    let is_latest = args.at.is_none() && args.point.is_none() && args.new_name.is_none();
+    let (deleted, present): (Vec<_>, Vec<_>) = args
+        .topics
+        .iter()
+        .cloned()
+        .partition(|name| is_latest && points.is_deleted(name.as_str()));
+    let together = (deleted.is_empty() || !present.is_empty()).then_some(present);
+    let mut exit = Exit::Done;
+    for topics in together
+        .into_iter()
+        .chain(deleted.into_iter().map(|name| vec![name]))
+    {
+        let args = RestoreArgs {
+            topics,
+            ..args.clone()
+        };
+        if restore(store, points, &args, &mut context).await? == Exit::Partial {
+            exit = Exit::Partial;
+        }
+    }
+    Ok(exit)
+}
+
+async fn restore(
+    store: &ArchiveStore,
+    points: &Points,
+    args: &RestoreArgs,
+    context: &mut Context<'_>,
+) -> Result<Exit, CommandError> {
+    let global = context.global;
+    let point = &points
+        .select(store, args, global.now(), context.output)
+        .await?;
     let mut restore = Restore {
         args,
         store,
         point,
         topics: choose(point, args)?,
         id: rand::random(),
+        may_leave_archived: false,
     };
-    let metadata = read_blob(store, &point.metadata.clone().unwrap_or_default()).await?;
-    let mut progress = Progress::new(output);
+    if !args.check && !restore.may_begin(context).await? {
+        return Ok(Exit::Done);
+    }
+    let mut progress = Progress::new(context.output);
     progress.gaps.unread.clone_from(&point.missing);
-    if args.check {
-        Loader {
-            store,
-            target: None,
-            progress: (&mut progress).into(),
+    progress.gaps.limit_to(&args.topics);
+    if let Err(error) = restore.run(global, &mut progress).await {
+        let has_absent = matches!(error, CommandError::Check { .. })
+            && store.awaited_failure().is_none()
+            && find_absent(store, point)
+                .await
+                .is_ok_and(|absent| !absent.is_empty());
+        if has_absent && let Some(earlier) = points.whole_before(store, point.number).await {
+            progress.output.note(format_args!(
+                "--point {earlier} selects an earlier point that has all its objects"
+            ));
         }
-        .load(&restore.topics)
-        .await?;
-    } else {
-        restore
-            .leave_out_existing(&global.admin().await?, progress.output)
+        return Err(error);
+    }
+    let topics = restore.topics.iter();
+    progress.topics = topics.filter(|topic| !topic.saved.is_internal).count();
+    progress.finish(
+        if args.check { "checked" } else { "restored" },
+        global.output,
+    )
+}
+
+/// Whether two names of archives mean the same one.
+fn is_same(first: &str, second: &str) -> bool {
+    let resolved = |name| std::fs::canonicalize(name).unwrap_or_else(|_| PathBuf::from(name));
+    resolved(first) == resolved(second)
+}
+
+impl Restore<'_> {
+    /// Finds out whether the records can stay in the archive. On a terminal, it asks before a takeover.
+    async fn may_begin(&mut self, context: &mut Context<'_>) -> Result<bool, CommandError> {
+        let args = self.args;
+        let archive = context.global.admin().await?.describe_archive(None).await;
+        let archive = archive.map_err(CommandError::cluster("describe the archive"))?;
+        // A copy of an archive has the same points, but may have objects that the archive has lost.
+        self.may_leave_archived = !args.load
+            && archive
+                .url
+                .is_some_and(|url| is_same(&url, &self.store.to_string()));
+        let is_whole = args.topics.is_empty() && !self.point.is_selection;
+        // A cluster that writes its own points has nothing to take over.
+        let has_foreign_archive =
+            archive.state != ArchiveState::Off && archive.last_point_at.is_none();
+        if args.take_over || !is_whole || !has_foreign_archive {
+            return Ok(true);
+        }
+        context.output.note(
+            "warning: if the archive of this cluster has that point, the cluster takes it over. The one that has written it is then \
+             retired, if it still exists",
+        );
+        let prompt = Prompt::new(context.user.as_deref_mut(), context.output);
+        Confirmation::default()
+            .is_given("Take the archive over (y/n)", prompt)
+            .await
+    }
+
+    async fn run(
+        &mut self,
+        global: &GlobalOptions,
+        progress: &mut Progress<'_>,
+    ) -> Result<(), CommandError> {
+        let metadata =
+            read_blob(self.store, &self.point.metadata.clone().unwrap_or_default()).await?;
+        if self.args.check {
+            let loader = Loader {
+                store: self.store,
+                target: None,
+                progress: progress.into(),
+            };
+            return loader.load(&self.topics).await;
+        }
+        self.leave_out_existing(&global.admin().await?, progress.output)
             .await?;
         let global = GlobalOptions {
             timeout: global.timeout.max(STEP_TIMEOUT),
             ..global.clone()
         };
         let backups = Backups::new(&global.admin().await?);
-        if let Err(error) = restore.load(&backups, &metadata, &mut progress).await {
+        let loaded = self.load(&backups, &metadata, progress).await;
+        if loaded.is_err() {
+            let restore_id = Some(self.id);
             // If this fails too, the cluster reports the unfinished restore.
-            let _ = backups
-                .call(&CancelRestoreRequest {
-                    restore_id: Some(restore.id),
-                })
-                .await;
-            return Err(error);
+            let _ = backups.call(&CancelRestoreRequest { restore_id }).await;
         }
+        loaded
     }
-    progress.topics = restore
-        .topics
-        .iter()
-        .filter(|topic| !topic.saved.is_internal)
-        .count();
-    let has_absent_objects = progress.gaps.unread.len() > point.missing.len();
-    progress.finish(
-        if args.check { "checked" } else { "restored" },
-        global.output,
-    )?;
-    Ok(if has_absent_objects {
-        Exit::Partial
-    } else {
-        Exit::Done
-    })
-}
 
-impl Restore<'_> {
     async fn leave_out_existing(
         &mut self,
         admin: &Admin,
@@ -177,8 +256,11 @@ impl Restore<'_> {
             progress
                 .output
                 .note("the cluster continues this archive, and reads the restored records from it");
-            progress.gaps.unread.extend(self.absent_objects().await?);
         }
+        progress
+            .gaps
+            .unread
+            .extend(self.absent_objects(&target).await?);
         Loader {
             store: self.store,
             target: Some(&target),
@@ -254,6 +336,11 @@ impl Restore<'_> {
                 id: topic.id,
                 name: topic.name.to_owned(),
                 end_offsets: cuts.map(|cut| cut.end_offset).collect(),
+                bytes: if self.args.ignore_disk_space {
+                    0
+                } else {
+                    topic.saved.partitions.iter().map(saved_bytes).sum()
+                },
             }
         });
         BeginRestoreRequest {
@@ -265,22 +352,32 @@ impl Restore<'_> {
             point_number: self.point.number,
             point_id: self.point.id,
             takes_over: self.args.take_over,
+            may_leave_archived: self.may_leave_archived,
             taken_at_ms: self.point.restorable.unwrap_or_default().taken_at_ms,
         }
     }
 
     /// Records that stay in the archive are not downloaded, so only a listing shows that some are gone.
-    async fn absent_objects(&self) -> Result<Option<String>, CommandError> {
+    async fn absent_objects(&self, target: &Target<'_>) -> Result<Option<String>, CommandError> {
+        let staying: Vec<_> = self
+            .topics
+            .iter()
+            .filter(|topic| target.leaves_archived(topic))
+            .collect();
+        if staying.is_empty() {
+            return Ok(None);
+        }
         let absent = find_absent(self.store, self.point).await?;
-        let names = absent.partitions.iter().filter_map(|id| {
-            Some(format!(
-                "{}/{}",
-                self.point.topics.get(&id.topic.get())?.name,
-                id.index
-            ))
-        });
-        let names = names.collect::<Vec<_>>().join(", ");
-        Ok(absent.key.map(|key| {
+        let mut first_key = None;
+        let mut names = BTreeSet::new();
+        for damage in absent.iter().chain(&self.point.damage) {
+            if let Some(topic) = staying.iter().find(|topic| topic.id == damage.topic_id) {
+                first_key.get_or_insert(&damage.key);
+                names.insert(format!("{}/{}", topic.name, damage.partition));
+            }
+        }
+        let names = Vec::from_iter(names).join(", ");
+        Ok(first_key.map(|key| {
             format!(
                 "objects such as {key}; until they are back, reads of their records fail in {names}"
             )

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use flotilla_archive::{
-    ArchiveLocation, ArchiveStore, Point, Round, Source, Writer, WriterConfig, find_absent, points,
+    ArchiveError, ArchiveLocation, Point, Round, Source, Writer, WriterConfig, find_absent, points,
     sweep,
 };
 use flotilla_client::internal::backups::{
@@ -92,7 +92,7 @@ async fn save(
         .map(|topic| (topic.id, topic.name.clone()))
         .collect();
     select(&mut cut, args)?;
-    let store = ArchiveStore::open(location, &args.bucket.credentials)?;
+    let store = args.bucket.open(location)?;
     if let ArchiveLocation::Directory(path) = location {
         // It marks the directory, so that the command can continue after an interruption.
         std::fs::create_dir_all(path.join(points::FOLDER))
@@ -104,11 +104,15 @@ async fn save(
         retention,
         memory_bytes: MEMORY_BYTES,
         is_selection: !args.topics.is_empty(),
+        id: None,
     };
-    let mut writer = Writer::open(store.clone(), config, &cut).await?;
+    let head = points::head(&store, 0).await?;
+    let mut writer = Writer::open(store.clone(), config, head, &cut).await?;
     if let Some(last) = writer.last() {
         require_same_topics(last, &cut, &names)?;
-        writer.repair(&find_absent(&store, last).await?);
+        for damage in find_absent(&store, last).await? {
+            writer.repair(damage);
+        }
     }
     let cluster = Cluster {
         backups: Backups::new(admin),
@@ -135,14 +139,7 @@ async fn save(
     drop(cluster);
     let point = writer.last().expect("invariant: a point was written");
     if let Some(keep) = args.keep.filter(|_| point.missing.is_empty()) {
-        sweep(
-            &store,
-            point,
-            point
-                .written_at_ms
-                .saturating_sub_unsigned(keep.as_millis() as u64),
-        )
-        .await?;
+        sweep(&store, point, points::oldest_kept_ms(point, keep)).await?;
     }
     if let ArchiveLocation::Directory(path) = location {
         write_summaries(path, admin, point).await?;
@@ -219,12 +216,7 @@ fn report(point: &Point, context: Context<'_>) -> Result<Exit, CommandError> {
             .sum::<u64>();
     }
     progress.gaps.unread.clone_from(&point.missing);
-    progress.finish("saved", context.global.output)?;
-    Ok(if point.missing.is_empty() {
-        Exit::Done
-    } else {
-        Exit::Partial
-    })
+    progress.finish("saved", context.global.output)
 }
 
 impl Cluster<'_> {
@@ -241,13 +233,13 @@ impl Source for Cluster<'_> {
     fn read(
         &self,
         request: ReadStoredRequest,
-    ) -> BoxFuture<'_, Result<ReadStoredResponse, String>> {
+    ) -> BoxFuture<'_, Result<ReadStoredResponse, ArchiveError>> {
         Box::pin(async move {
             let read = self
                 .backups
                 .call(&request)
                 .await
-                .map_err(|error| ErrorChain(&error).to_string())?;
+                .map_err(|error| ArchiveError::Source(ErrorChain(&error).to_string()))?;
             if let (Ok(mut progress), Some(name)) =
                 (self.progress.lock(), self.names.get(&request.topic_id))
             {

@@ -296,12 +296,39 @@ async fn run_internal_clients(
             secret_keys: push.secret_keys.clone(),
             scratch,
         };
+        let workers = |stop: CancellationToken| {
+            let cdc = flotilla_cdc::run(client.clone(), capture.clone(), stop.clone());
+            let push = flotilla_push::run(client.clone(), push.clone(), stop.clone());
+            let scheduler = flotilla_scheduler::run(client.clone(), schedule.clone(), stop);
+            async move {
+                tokio::join!(cdc, push, scheduler);
+            }
+        };
         tokio::join!(
-            monitor.run(client.clone(), Monitored(broker), stop.clone()),
-            flotilla_cdc::run(client.clone(), capture, stop.clone()),
-            flotilla_push::run(client.clone(), push, stop.clone()),
-            flotilla_scheduler::run(client, schedule, stop),
+            monitor.run(client.clone(), Monitored(broker.clone()), stop.clone()),
+            run_unless_retired(&broker, workers, &stop),
         );
+    }
+}
+
+/// Runs the workers whenever the cluster is not retired, until `stop` is cancelled.
+async fn run_unless_retired<F: Future<Output = ()>>(
+    broker: &Broker,
+    workers: impl Fn(CancellationToken) -> F,
+    stop: &CancellationToken,
+) {
+    while stop
+        .run_until_cancelled(broker.until_retired(false))
+        .await
+        .is_some()
+    {
+        let running = stop.child_token();
+        let _cancelling = running.clone().drop_guard();
+        tokio::select! {
+            () = workers(running) => return,
+            // They cannot save their progress any more, so they are not waited for.
+            () = broker.until_retired(true) => tracing::warn!("the cluster is retired: stopping deliveries, schedules and capture"),
+        }
     }
 }
 

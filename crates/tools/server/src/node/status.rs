@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use flotilla_broker::RETIRED_CONDITION;
 use flotilla_client::MissingMajority;
 use flotilla_http::{Check, CheckOutcome, NodeStatus, StatusReport};
 use flotilla_net::{Condition, Conditions};
@@ -336,8 +337,13 @@ fn check_conditions(conditions: &[Condition]) -> Check {
         )
     } else {
         let names = names.collect::<Vec<_>>().join(", ");
+        let is_retired = conditions.iter().any(|one| one.kind == RETIRED_CONDITION);
         (
-            CheckOutcome::Degraded,
+            if is_retired {
+                CheckOutcome::Unhealthy
+            } else {
+                CheckOutcome::Degraded
+            },
             format!("{names}: see the log, or run `flotilla doctor`"),
         )
     };

@@ -121,6 +121,8 @@ fn add_access(
 /// Continues the cluster of the backup like the survivors of a lost majority: everything after the backup may be lost.
 fn succeed(state: &mut MetadataState, saved: &MetadataState, plan: &RestorePlan, number: u32) {
     state.group_settings = saved.group_settings.clone();
+    // The empty cluster may have written to another archive.
+    state.archive_info = Arc::default();
     let work = Arc::make_mut(&mut state.work);
     (work.version, work.work) = (
         work.version.max(saved.work.version),

@@ -24,7 +24,7 @@ use crate::limits::RECOVERIES_MAX;
 
 const HIDDEN_PREFIX: &str = "_flotilla.restore.";
 /// Nodes create these topics without a request.
-const OWN_TOPICS: [&str; 2] = [AUDIT_TOPIC, "_flotilla.history"];
+pub const OWN_TOPICS: [&str; 2] = [AUDIT_TOPIC, "_flotilla.history"];
 const CANCELED: MetadataRejection = invalid("the restore was canceled, or another one has begun");
 
 /// Each command can be repeated. The numbers of variants and fields must never change.
@@ -128,6 +128,11 @@ impl MetadataState {
         self.restore
             .as_deref()
             .filter(|restore| !restore.image.bytes.is_empty())
+    }
+
+    /// The number of the latest restore, finished or not.
+    pub fn last_restore_id(&self) -> Option<u64> {
+        self.restore.as_deref().map(Restore::id)
     }
 
     /// The unfinished restore with this number.

@@ -65,14 +65,14 @@ pub(crate) async fn run(
         remove_existing(&client.admin(), &mut topics, args.skip_existing, output).await?;
     }
     let mut progress = Progress::new(output);
-    progress.gaps = gaps.clone();
+    progress.gaps = gaps;
+    progress.gaps.limit_to(&args.topics);
+    let gaps = progress.gaps.clone();
     for topic in &topics {
         read_topic(directory, topic, &mut progress, None).await?;
     }
     let Some(client) = client else {
-        return progress
-            .finish("checked", global.output)
-            .map(|()| Exit::Done);
+        return progress.finish("checked", global.output);
     };
     let mut progress = Progress::new(progress.output);
     progress.gaps = gaps;
@@ -92,9 +92,7 @@ pub(crate) async fn run(
     progress
         .output
         .note("subscriptions and connectors are not restored: topics.yaml in the backup has them");
-    progress
-        .finish("restored", global.output)
-        .map(|()| Exit::Done)
+    progress.finish("restored", global.output)
 }
 
 fn loading() -> BTreeMap<String, String> {

@@ -87,7 +87,6 @@ async fn save(
         progress.topics += 1;
     }
     progress.gaps.may_be_behind = StaleReads::so_far().map(|missing| missing.to_string());
-    let is_complete = progress.gaps.unread.is_empty();
     Catalog {
         format: FORMAT,
         cluster_id: exported.cluster_id,
@@ -99,12 +98,7 @@ async fn save(
     }
     .write(directory)?;
     progress.output.note("a backup of format 1 has no offsets of records, scheduled messages, messages of services, progress of subscriptions and connectors, keys or secrets");
-    progress.finish("saved", global.output)?;
-    Ok(if is_complete {
-        Exit::Done
-    } else {
-        Exit::Partial
-    })
+    progress.finish("saved", global.output)
 }
 
 async fn access_rules(

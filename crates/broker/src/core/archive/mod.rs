@@ -1,22 +1,27 @@
 //! Reads from the archive for the partitions of this node.
 
+mod requests;
+
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_archive::{ArchiveError, ArchivedBatch, Reader};
+use flotilla_archive::points::Owner;
+use flotilla_archive::{ArchiveError, ArchiveStore, ArchivedBatch, Damage, Reader};
 use flotilla_net::Conditions;
 use flotilla_net::memory::budget;
 use flotilla_raft::{Archive, CommittedBatches};
-use flotilla_state::metadata::{FormatLevel, MetadataState};
+use flotilla_state::metadata::{ArchiveStanding, FormatLevel, MetadataState};
 use flotilla_state::partition::RewrittenBatch;
 use flotilla_types::{Offset, PartitionId, RaftGroupId, Timestamp};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
+use self::requests::PointRequests;
+pub(crate) use self::requests::{save_before_deletion, save_point};
 use crate::core::config::ArchiveConfig;
 use crate::core::parts::BrokerParts;
 use crate::limits::ARCHIVE_MEMORY_BYTES_MAX;
@@ -27,8 +32,17 @@ pub(crate) const LEVEL: FormatLevel = FormatLevel::new(2);
 const READ_TIMEOUT: Duration = Duration::from_secs(8);
 /// A failed read is reported for this long.
 const REPORTED_FOR: Duration = Duration::from_secs(120);
+/// A node keeps this much damage until the writer asks for it.
+const DAMAGE_MAX: usize = 64;
+/// The condition of every node of a retired cluster.
+pub const RETIRED_CONDITION: &str = "cluster-retired";
 
 pub(crate) struct NodeArchive {
+    pub(crate) store: ArchiveStore,
+    pub(crate) requests: PointRequests,
+    /// When this node has last tried to read a point that the writer named, and why it has failed.
+    pub(crate) proof: Mutex<Option<(Instant, Option<String>)>>,
+    damage: Mutex<Vec<Damage>>,
     pub(crate) reader: Reader,
     /// For partitions that this node leads, and values of `retention_bytes`: the end of the archived records that exceed it.
     pub(crate) surplus_ends: Mutex<HashMap<(RaftGroupId, u64), Offset>>,
@@ -41,10 +55,27 @@ pub(crate) fn memory_bytes() -> usize {
     budget().buffer_bytes(16, ARCHIVE_MEMORY_BYTES_MAX)
 }
 
+pub(crate) fn owner_of(state: &MetadataState) -> Owner {
+    let info = state.archive_info();
+    Owner {
+        origin: state.origin(),
+        recovery: state.last_recovery(),
+        writers: info.writers.clone(),
+        own_point: info.start.own_point,
+        last_point: info.start.last_point,
+        may_lack_writers: info.start.recovery < state.last_recovery()
+            && info.standing == ArchiveStanding::Writing,
+    }
+}
+
 impl NodeArchive {
     /// Call it before a partition is opened.
     pub(crate) fn install(config: &ArchiveConfig, parts: &BrokerParts) -> Arc<Self> {
         let archive = Arc::new(Self {
+            store: config.store.clone(),
+            requests: PointRequests::new(),
+            proof: Mutex::default(),
+            damage: Mutex::default(),
             reader: Reader::new(config.store.clone(), memory_bytes()),
             surplus_ends: Mutex::default(),
             metadata: parts.metadata.watch(),
@@ -54,11 +85,24 @@ impl NodeArchive {
         archive
     }
 
-    /// Calls `read` with the origin of the cluster and the partition, and reports its failure.
+    /// Keeps it for the next probe of the writer.
+    pub(crate) fn note_damage(&self, damage: Damage) {
+        let mut known = self.damage.lock();
+        if known.len() < DAMAGE_MAX && !known.contains(&damage) {
+            known.push(damage);
+        }
+    }
+
+    pub(crate) fn take_damage(&self) -> Vec<Damage> {
+        std::mem::take(&mut self.damage.lock())
+    }
+
+    /// Calls `read` with the cluster and the partition, and reports its failure at `offset`.
     async fn report<T, F>(
         &self,
         group: RaftGroupId,
-        read: impl FnOnce(u64, PartitionId) -> F,
+        offset: Offset,
+        read: impl FnOnce(Owner, PartitionId) -> F,
     ) -> Result<T, String>
     where
         F: Future<Output = Result<T, ArchiveError>>,
@@ -67,11 +111,21 @@ impl NodeArchive {
         let id = state
             .partition_of_group(group)
             .ok_or("the topic was deleted")?;
-        let error = match timeout(READ_TIMEOUT, read(state.origin(), id)).await {
+        let error = match timeout(READ_TIMEOUT, read(owner_of(&state), id)).await {
             Ok(Ok(read)) => return Ok(read),
             Ok(Err(error)) => error,
             Err(_) => ArchiveError::Unavailable("it does not respond".to_owned()),
         };
+        if let Some(key) = error.lost_key() {
+            self.note_damage(Damage {
+                key: key.to_owned(),
+                topic_id: id.topic.get(),
+                partition: id.index.get(),
+                start_offset: offset.get(),
+                end_offset: offset.get(),
+                problem: error.to_string(),
+            });
+        }
         let message = format!(
             "in the last 2 minutes, records that are only in the archive could not be read: {error}"
         );
@@ -89,8 +143,10 @@ impl Archive for NodeArchive {
         bytes_max: usize,
     ) -> BoxFuture<'_, Result<CommittedBatches, String>> {
         Box::pin(async move {
-            let read = |origin, id| self.reader.read(origin, id, numbers(&offsets), bytes_max);
-            let (batches, next) = self.report(group, read).await?;
+            let range = numbers(&offsets);
+            let read =
+                |owner, id| async move { self.reader.read(&owner, id, range, bytes_max).await };
+            let (batches, next) = self.report(group, offsets.start, read).await?;
             let stored = |ArchivedBatch { appended_at, batch }| RewrittenBatch {
                 appended_at,
                 settled_at: None,
@@ -110,11 +166,15 @@ impl Archive for NodeArchive {
         timestamp: Timestamp,
     ) -> BoxFuture<'_, Result<Offset, String>> {
         Box::pin(async move {
-            let seek = |origin, id| {
+            let range = numbers(&offsets);
+            let seek = |owner, id| async move {
                 self.reader
-                    .seek(origin, id, numbers(&offsets), timestamp.as_millis())
+                    .seek(&owner, id, range, timestamp.as_millis())
+                    .await
             };
-            self.report(group, seek).await.map(Offset::new)
+            self.report(group, offsets.start, seek)
+                .await
+                .map(Offset::new)
         })
     }
 }

@@ -2,12 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_encoding::read_text;
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AwsCredential, AwsCredentialProvider};
+use object_store::{CredentialProvider, StaticCredentialProvider};
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::ArchiveError;
 
+const REREAD_INTERVAL: Duration = Duration::from_secs(2);
 const NAMES: [&str; 3] = [
     "AWS_ACCESS_KEY_ID",
     "AWS_SECRET_ACCESS_KEY",
@@ -40,24 +46,67 @@ impl ArchiveCredentials {
     }
 
     pub(crate) fn builder(&self) -> Result<AmazonS3Builder, ArchiveError> {
-        let (values, source) = match self {
+        let provider: AwsCredentialProvider = match self {
             Self::Platform => return Ok(AmazonS3Builder::from_env()),
             Self::None => return Ok(AmazonS3Builder::new().with_skip_signature(true)),
-            Self::Environment => (NAMES.map(variable), "the environment".to_owned()),
-            Self::File(path) => (read_file(path)?, path.display().to_string()),
+            Self::Environment => {
+                let credential = credential(NAMES.map(variable), "the environment")?;
+                Arc::new(StaticCredentialProvider::new(credential))
+            }
+            Self::File(path) => Arc::new(CredentialsFile {
+                last: Mutex::new((Instant::now(), CredentialsFile::read(path)?)),
+                path: path.clone(),
+            }),
         };
-        let is_valid = |value: &String| value.chars().all(|c| c.is_ascii_graphic());
-        let [Some(id), Some(secret), token] = values.map(|value| value.filter(is_valid)) else {
-            return Err(ArchiveError::Invalid(format!(
-                "{source} has no valid {} and {}: set both, or name another source of credentials",
-                NAMES[0], NAMES[1]
-            )));
-        };
-        let builder = AmazonS3Builder::new()
-            .with_access_key_id(id)
-            .with_secret_access_key(secret);
-        Ok(token.into_iter().fold(builder, AmazonS3Builder::with_token))
+        Ok(AmazonS3Builder::new().with_credentials(provider))
     }
+}
+
+/// Follows a file whose credentials are rotated.
+#[derive(Debug)]
+struct CredentialsFile {
+    path: PathBuf,
+    /// When the file was last read, and its last valid content.
+    last: Mutex<(Instant, Arc<AwsCredential>)>,
+}
+
+impl CredentialsFile {
+    fn read(path: &Path) -> Result<Arc<AwsCredential>, ArchiveError> {
+        credential(read_file(path)?, &path.display().to_string()).map(Arc::new)
+    }
+}
+
+#[async_trait::async_trait]
+impl CredentialProvider for CredentialsFile {
+    type Credential = AwsCredential;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
+        let (read_at, known) = self.last.lock().clone();
+        if read_at.elapsed() < REREAD_INTERVAL {
+            return Ok(known);
+        }
+        let path = self.path.clone();
+        let read = tokio::task::spawn_blocking(move || Self::read(&path)).await;
+        // The file may be half written. If it stays invalid, the store reports when the known credentials expire.
+        let current = read.ok().and_then(Result::ok).unwrap_or(known);
+        *self.last.lock() = (Instant::now(), Arc::clone(&current));
+        Ok(current)
+    }
+}
+
+fn credential(values: [Option<String>; 3], source: &str) -> Result<AwsCredential, ArchiveError> {
+    let is_valid = |value: &String| value.chars().all(|c| c.is_ascii_graphic());
+    let [Some(key_id), Some(secret_key), token] = values.map(|value| value.filter(is_valid)) else {
+        return Err(ArchiveError::Invalid(format!(
+            "{source} has no valid {} and {}: set both, or name another source of credentials",
+            NAMES[0], NAMES[1]
+        )));
+    };
+    Ok(AwsCredential {
+        key_id,
+        secret_key,
+        token,
+    })
 }
 
 pub(crate) fn variable(name: &str) -> Option<String> {
@@ -94,6 +143,22 @@ fn read_file(path: &Path) -> Result<[Option<String>; 3], ArchiveError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn rotated_credentials_are_used_and_a_half_written_file_is_not() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = |id| format!("AWS_ACCESS_KEY_ID={id}\nAWS_SECRET_ACCESS_KEY=secret");
+        std::fs::write(&file, text("first")).unwrap();
+        let provider = CredentialsFile {
+            last: Mutex::new((Instant::now(), CredentialsFile::read(file.path()).unwrap())),
+            path: file.path().into(),
+        };
+        for (text, id) in [(String::new(), "first"), (text("second"), "second")] {
+            std::fs::write(&file, text).unwrap();
+            tokio::time::advance(REREAD_INTERVAL).await;
+            assert_eq!(provider.get_credential().await.unwrap().key_id, id);
+        }
+    }
 
     #[test]
     fn files_are_read_as_people_save_them() {

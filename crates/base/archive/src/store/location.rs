@@ -20,6 +20,10 @@ pub struct Bucket {
     pub(crate) prefix: Path,
     pub(crate) endpoint: Option<String>,
     pub(crate) region: Option<String>,
+    /// The key for SSE-KMS, if the bucket demands that each request names it.
+    pub(crate) kms_key: Option<String>,
+    /// Whether the name of the bucket belongs in the host name.
+    pub(crate) is_virtual_hosted: bool,
 }
 
 impl ArchiveLocation {
@@ -54,12 +58,20 @@ impl Bucket {
                 .map_err(|_| invalid("its prefix is not a path"))?,
             endpoint: None,
             region: None,
+            kms_key: None,
+            is_virtual_hosted: false,
         };
         for (key, value) in url.query_pairs() {
             match &*key {
                 "endpoint" => bucket.endpoint = Some(parse_endpoint(&value)?),
                 "region" if value.chars().all(is_allowed) => {
                     bucket.region = Some(value.into_owned())
+                }
+                "kms_key" if value.chars().all(|c| is_allowed(c) || ":/".contains(c)) => {
+                    bucket.kms_key = Some(value.into_owned());
+                }
+                "addressing" if ["path", "virtual"].contains(&&*value) => {
+                    bucket.is_virtual_hosted = value == "virtual";
                 }
                 _ => return Err(invalid("it has an unknown or invalid parameter")),
             }

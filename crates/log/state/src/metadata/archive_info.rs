@@ -1,0 +1,174 @@
+//! What a cluster knows about its archive, and cannot keep in it. From format level 3 on.
+
+use std::sync::Arc;
+
+use minicbor::{Decode, Encode};
+
+use super::{FormatLevel, MetadataChange, MetadataOutcome, MetadataState};
+
+/// A leader that was replaced may still write one point, so the earlier writers are remembered.
+const WRITERS_MAX: usize = 8;
+
+/// The numbers of fields and variants in this file must never change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ArchiveInfo {
+    /// The last writers of this cluster, oldest first. A copy of the disks knows the same ones, but none of the later ones.
+    #[n(0)]
+    pub writers: Vec<u64>,
+    #[n(1)]
+    pub start: WriterStart,
+    #[n(2)]
+    pub standing: ArchiveStanding,
+    /// When the cluster found that its points were gone, until an operator acknowledges it.
+    #[n(3)]
+    pub lost_at_ms: Option<i64>,
+    #[n(4)]
+    pub grafts: Vec<Graft>,
+}
+
+/// Where the last writer began.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct WriterStart {
+    /// The URL of the archive.
+    #[n(0)]
+    pub location: String,
+    /// A point of this cluster, or 0 if there is none yet.
+    #[n(1)]
+    pub own_point: u64,
+    /// The last point, whoever had written it.
+    #[n(2)]
+    pub last_point: u64,
+    /// The number of the latest recovery at that time.
+    #[n(3)]
+    pub recovery: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum ArchiveStanding {
+    #[default]
+    #[n(0)]
+    Writing,
+    /// A copy of the cluster uses the same archive. Neither writes to it, and neither removes records from its disks.
+    #[n(1)]
+    Contested,
+    /// Another cluster has taken the archive over. This one can only be read.
+    #[n(2)]
+    Retired,
+    /// An operator has decided that this cluster goes on. Its next point follows those of any other.
+    #[n(3)]
+    Claiming,
+}
+
+/// A restored topic whose records are those of another topic in an earlier point. The writer must add them to its index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Graft {
+    #[n(0)]
+    pub topic: u64,
+    #[n(1)]
+    pub point: u64,
+    #[n(2)]
+    pub point_id: u64,
+    #[n(3)]
+    pub saved_topic: u64,
+}
+
+/// Each command can be repeated.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ArchiveInfoCommand {
+    #[n(0)]
+    RegisterWriter(#[n(0)] u64, #[n(1)] WriterStart),
+    #[n(1)]
+    SetStanding(#[n(0)] ArchiveStanding),
+    /// `None` acknowledges the loss.
+    #[n(2)]
+    SetLoss(#[n(0)] Option<i64>),
+    #[n(3)]
+    AddGrafts(#[n(0)] Vec<Graft>),
+    /// By topic.
+    #[n(4)]
+    RemoveGrafts(#[n(0)] Vec<u64>),
+}
+
+impl ArchiveInfo {
+    pub const LEVEL: FormatLevel = FormatLevel::new(3);
+
+    fn apply(&mut self, command: &ArchiveInfoCommand) {
+        match command {
+            ArchiveInfoCommand::RegisterWriter(writer, start) => {
+                if !self.writers.contains(writer) {
+                    self.writers.push(*writer);
+                }
+                self.writers
+                    .drain(..self.writers.len().saturating_sub(WRITERS_MAX));
+                self.start = start.clone();
+            }
+            ArchiveInfoCommand::SetStanding(standing) => self.standing = *standing,
+            ArchiveInfoCommand::SetLoss(None) => self.lost_at_ms = None,
+            ArchiveInfoCommand::SetLoss(at_ms) => self.lost_at_ms = self.lost_at_ms.or(*at_ms),
+            ArchiveInfoCommand::AddGrafts(grafts) => {
+                let is_added = |topic| grafts.iter().any(|graft| graft.topic == topic);
+                self.grafts.retain(|graft| !is_added(graft.topic));
+                self.grafts.extend(grafts);
+            }
+            ArchiveInfoCommand::RemoveGrafts(topics) => {
+                self.grafts.retain(|graft| !topics.contains(&graft.topic));
+            }
+        }
+    }
+}
+
+impl MetadataState {
+    pub fn archive_info(&self) -> &ArchiveInfo {
+        &self.archive_info
+    }
+
+    pub fn is_retired(&self) -> bool {
+        self.archive_info.standing == ArchiveStanding::Retired
+    }
+
+    pub(super) fn apply_archive_info(
+        &mut self,
+        command: &ArchiveInfoCommand,
+    ) -> (MetadataOutcome, Option<MetadataChange>) {
+        let mut info = ArchiveInfo::clone(&self.archive_info);
+        info.apply(command);
+        let change = (info != *self.archive_info).then_some(MetadataChange::ArchiveInfo);
+        self.archive_info = Arc::new(info);
+        (MetadataOutcome::DoneTogether, change)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::MetadataCommand;
+
+    fn apply(state: &mut MetadataState, command: ArchiveInfoCommand) {
+        let encoded = MetadataCommand::ArchiveInfo(command).encode();
+        let applied = state.apply(&MetadataCommand::decode(&encoded).unwrap());
+        assert_eq!(applied.outcome, MetadataOutcome::DoneTogether);
+        assert_eq!(MetadataState::decode(&state.encode()).unwrap(), *state);
+    }
+
+    #[test]
+    fn only_the_last_writers_are_remembered() {
+        let mut state = MetadataState::new();
+        for writer in (1..=10).chain([10]) {
+            let command = ArchiveInfoCommand::RegisterWriter(writer, WriterStart::default());
+            apply(&mut state, command);
+        }
+        assert_eq!(state.archive_info().writers, Vec::from_iter(3..=10));
+        assert_eq!(state.version(), 10);
+    }
+
+    #[test]
+    fn first_loss_stays_until_it_is_acknowledged() {
+        let mut state = MetadataState::new();
+        apply(&mut state, ArchiveInfoCommand::SetLoss(Some(1)));
+        apply(&mut state, ArchiveInfoCommand::SetLoss(Some(2)));
+        assert_eq!(state.archive_info().lost_at_ms, Some(1));
+        apply(&mut state, ArchiveInfoCommand::SetLoss(None));
+        assert_eq!(state.archive_info().lost_at_ms, None);
+    }
+}
