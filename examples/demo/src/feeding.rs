@@ -21,7 +21,7 @@ pub(crate) const NUMBER_HEADER: &str = "number";
 
 /// Maximum number of unacknowledged records of one partition. It is small, so that records sent after the kill do not
 /// wait behind many earlier ones.
-const OPEN_MAX: usize = 4_000;
+const OPEN_MAX: usize = 500;
 
 /// The acknowledgement of one record.
 #[derive(Clone, Copy, Debug)]
