@@ -86,6 +86,12 @@ impl Watch {
         }
         let reachable = node.responsive_peers();
         let examines_idle = claims_anew || self.settled_with.as_ref() != Some(&reachable);
+        if !examines_idle
+            && node.activated.are_all_idle()
+            && node.groups.get(RaftGroupId::METADATA).is_some()
+        {
+            return;
+        }
         let now = Instant::now();
         let mut pending = Vec::new();
         let mut waking = Vec::new();

@@ -64,6 +64,7 @@ impl Timers {
             }
             self.end_campaigns();
             self.check_groups(&node);
+            activated.set_count(self.active.len());
             let has_backlog = self.send_heartbeats(&node) | self.start_campaigns(&node);
             let is_overloaded = is_late || self.has_slow_peer(&node);
             self.allowance.adapt(is_overloaded, has_backlog);
