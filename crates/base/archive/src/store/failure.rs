@@ -19,6 +19,9 @@ pub(super) fn classify(operation: &str, key: &str, error: &object_store::Error) 
             "a lifecycle rule has moved it to a storage class that cannot be read",
         ),
         _ if has("RequestTimeTooSkewed") => ArchiveError::WrongClock,
+        _ if has("redirect without LOCATION") => ArchiveError::Invalid(
+            "the bucket is in another region: name that one with region= in the URL".to_owned(),
+        ),
         _ if is_denied(&all) => {
             let cause = element(&all, "Code").map_or("denied", |_| &cause);
             ArchiveError::Denied(format!("{operation}: {cause}"))

@@ -33,6 +33,7 @@ const ATTEMPTS_MIN: u32 = 4;
 /// It doubles with each attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// S3 lists and deletes this many objects in one request.
 pub(crate) const KEYS_PER_REQUEST: usize = if cfg!(test) { 10 } else { 1_000 };
 
@@ -255,7 +256,12 @@ impl ArchiveStore {
         loop {
             attempts += 1;
             let may_wait = self.shared.has_responded.load(Ordering::Relaxed);
-            match attempt().await {
+            let result = tokio::select! {
+                biased;
+                result = attempt() => result,
+                error = self.until_given_up(), if !may_wait => return Err(error),
+            };
+            match result {
                 Err(ArchiveError::Unavailable(_) | ArchiveError::Damaged { .. })
                     if attempts < ATTEMPTS_MIN => {}
                 Err(error @ ArchiveError::Unavailable(_))
@@ -268,6 +274,17 @@ impl ArchiveStore {
             sleep(delay).await;
             delay = RETRY_DELAY_MAX.min(2 * delay);
         }
+    }
+
+    /// Returns only if the store has never responded, and does not do so soon.
+    async fn until_given_up(&self) -> ArchiveError {
+        sleep(FIRST_RESPONSE_TIMEOUT).await;
+        if self.shared.has_responded.load(Ordering::Relaxed) {
+            std::future::pending::<()>().await;
+        }
+        ArchiveError::Unavailable(
+            "it does not respond: check the endpoint, proxies and firewalls".to_owned(),
+        )
     }
 
     fn count<T>(

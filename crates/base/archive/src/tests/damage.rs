@@ -95,8 +95,10 @@ async fn only_copy_is_named_as_damaged_until_it_is_put_back() {
     assert_eq!(last.damage[0].key, key);
     assert_eq!(is_mended(store, &last, &last.damage[0]).await, Ok(false));
     replace(store, &key, |bytes| *bytes = intact.into()).await;
-    assert_eq!(is_mended(store, &last, &last.damage[0]).await, Ok(true));
-    writer.note_mended(&last.damage[0]);
+    for damage in &last.damage {
+        assert_eq!(is_mended(store, &last, damage).await, Ok(true));
+        writer.note_mended(damage);
+    }
     save(&mut writer, &cluster).await;
     assert_eq!(writer.last().unwrap().damage, []);
 }

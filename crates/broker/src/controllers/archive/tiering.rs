@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::expiry::expire_all;
+use super::expiry::{ExpiryError, expire_all};
 use super::offloading::{Obstacle, offload_all};
 use super::reporting::set_condition;
 use crate::api::Api;
@@ -22,6 +22,15 @@ pub(super) async fn run(api: &Api) {
     loop {
         sleep(pause).await;
         let expired = expire_all(node).await;
+        let conditions = node.raft.conditions();
+        match &expired {
+            Err(error @ ExpiryError::NoArchive) => {
+                conditions.raise("archive-unreadable", "setting", error.to_string())
+            }
+            Ok(()) | Err(ExpiryError::Archive(_)) => {
+                conditions.clear("archive-unreadable", "setting")
+            }
+        }
         let begun_at = Instant::now();
         let mut offloaded = offload_all(api).await;
         while offloaded == Ok(true) && begun_at.elapsed() < 6 * pause {

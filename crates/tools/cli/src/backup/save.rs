@@ -6,8 +6,8 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use flotilla_archive::{
-    ArchiveError, ArchiveLocation, Point, Round, Source, Writer, WriterConfig, find_absent, points,
-    sweep,
+    ArchiveError, ArchiveLocation, ArchiveStore, Damage, Point, Round, ScrubPosition, Source,
+    Writer, WriterConfig, find_absent, points, scrub_next, sweep,
 };
 use flotilla_client::internal::backups::{
     Backups, Cut, ReadStoredRequest, ReadStoredResponse, TakeCutRequest,
@@ -23,7 +23,7 @@ use super::progress::Progress;
 use super::selection::is_format_2;
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::{Exit, manifests};
+use crate::{Exit, Output, manifests};
 
 /// What still cannot be read after this many further cuts is left out.
 const RETRIES_MAX: u32 = 4;
@@ -110,7 +110,11 @@ async fn save(
     let mut writer = Writer::open(store.clone(), config, head, &cut).await?;
     if let Some(last) = writer.last() {
         require_same_topics(last, &cut, &names)?;
-        for damage in find_absent(&store, last).await? {
+        for damage in find_damage(&store, last, args, context.output).await? {
+            context.output.note(format_args!(
+                "warning: copying records again, because object {} is lost or damaged",
+                damage.key
+            ));
             writer.repair(damage);
         }
     }
@@ -138,6 +142,13 @@ async fn save(
     }
     drop(cluster);
     let point = writer.last().expect("invariant: a point was written");
+    // Another run may have used its number, and deleted that point and these objects since.
+    if !points::list(&store, point.number).await?.is_empty() {
+        let message =
+            "another backup has written to this location at the same time: run the command again"
+                .to_owned();
+        return Err(CommandError::Check { message });
+    }
     if let Some(keep) = args.keep.filter(|_| point.missing.is_empty()) {
         sweep(&store, point, points::oldest_kept_ms(point, keep)).await?;
     }
@@ -145,6 +156,27 @@ async fn save(
         write_summaries(path, admin, point).await?;
     }
     report(point, context)
+}
+
+/// Earlier backups are only deleted after all objects that the next one takes over have been read.
+async fn find_damage(
+    store: &ArchiveStore,
+    last: &Point,
+    args: &BackupArgs,
+    output: &mut Output,
+) -> Result<Vec<Damage>, ArchiveError> {
+    if args.keep.is_none() {
+        return find_absent(store, last).await;
+    }
+    output.note("reading the last backup, because --keep deletes earlier ones");
+    let mut damage = Vec::new();
+    let mut next = Some(ScrubPosition::default());
+    while let Some(position) = next {
+        let scrubbed = scrub_next(store, last, position).await?;
+        damage.extend(scrubbed.damage);
+        next = scrubbed.next;
+    }
+    Ok(damage)
 }
 
 /// A restore takes the last point, so that one must not hide topics of the one before it.
