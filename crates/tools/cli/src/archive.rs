@@ -1,14 +1,15 @@
-//! The commands of `archive`, and the lines about the archive in `topic describe`.
+//! The commands of `archive`.
 
 use clap::Subcommand;
 use flotilla_api_json::ArchiveBody;
 use flotilla_client::admin::{ArchiveDescription, ArchiveState};
 use flotilla_client::internal::backups::{ArchiveAction, Backups, ControlArchiveRequest};
 
+use crate::archive_summary::summary;
 use crate::backup::listing::{self, PointsArgs, SourceArgs};
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::output::{OutputFormat, Table, or_dash, time_text_in_seconds};
+use crate::output::{OutputFormat, Table, or_dash};
 use crate::prompt::{Confirmation, Prompt};
 use crate::{Exit, Output};
 
@@ -79,33 +80,6 @@ async fn status(check: bool, context: Context<'_>) -> Result<Exit, CommandError>
     Ok(if has_failed { Exit::Failed } else { Exit::Done })
 }
 
-pub(crate) fn print_partitions(
-    archive: &ArchiveDescription,
-    output: &mut Output,
-) -> Result<(), CommandError> {
-    output.line(summary(archive))?;
-    if archive.partitions.is_empty() {
-        return Ok(());
-    }
-    let mut table = Table::new([
-        "PARTITION",
-        "ARCHIVE START",
-        "ARCHIVE END",
-        "LOCAL START",
-        "ARCHIVED BYTES",
-    ]);
-    for archived in &archive.partitions {
-        table.row([
-            archived.partition.to_string(),
-            archived.start.to_string(),
-            archived.end.to_string(),
-            archived.local_start.to_string(),
-            archived.archived_bytes.to_string(),
-        ]);
-    }
-    output.line(table)
-}
-
 fn print_status(archive: &ArchiveDescription, output: &mut Output) -> Result<(), CommandError> {
     if archive.state == ArchiveState::Off {
         return output.line("archive: off; to turn it on, set archive.url on all nodes");
@@ -130,21 +104,6 @@ fn print_status(archive: &ArchiveDescription, output: &mut Output) -> Result<(),
     output.line(table)?;
     let mut problems = archive.problems.iter();
     problems.try_for_each(|problem| output.line(format_args!("problem: {problem}")))
-}
-
-fn summary(archive: &ArchiveDescription) -> String {
-    let state = archive.state.as_str();
-    let time = archive.last_point_at.and_then(time_text_in_seconds);
-    let age = archive
-        .last_point_age
-        .map(|age| format!(" ({} s ago)", age.as_secs()));
-    match time {
-        Some(time) => format!(
-            "archive: {state}, last recovery point at {time}{}",
-            age.unwrap_or_default()
-        ),
-        None => format!("archive: {state}, no recovery point is known"),
-    }
 }
 
 #[cfg(test)]

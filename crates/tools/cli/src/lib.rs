@@ -10,6 +10,7 @@
 
 mod access;
 mod archive;
+mod archive_summary;
 mod backup;
 mod bench;
 mod certificates;

@@ -17,9 +17,9 @@ use super::BackupService;
 use super::adoption::{adopt, own_point};
 use super::staying::{archived_topics, require_room};
 use crate::api::stored_work::{PAUSED, is_deleted};
-use crate::core::archive::save_point;
 use crate::core::call::LocalCall;
 use crate::core::errors;
+use crate::core::metadata::saving::save_point;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 

@@ -21,7 +21,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use self::requests::PointRequests;
-pub(crate) use self::requests::{save_before_deletion, save_point};
 use crate::core::config::ArchiveConfig;
 use crate::core::parts::BrokerParts;
 use crate::limits::ARCHIVE_MEMORY_BYTES_MAX;

@@ -5,6 +5,7 @@ mod internal_topics;
 mod later_formats;
 mod placing;
 mod propose;
+pub(crate) mod saving;
 
 pub(crate) use internal_topics::{InternalTopic, require_topics};
 pub(crate) use later_formats::{OWNERS_LEVEL, PUSH_OPTIONS_LEVEL};

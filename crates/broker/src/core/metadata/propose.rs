@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::founding::found_if_new;
 use super::placing::await_first_zones;
-use crate::core::archive::save_before_deletion;
+use super::saving::save_before_deletion;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::peers::call_peer;

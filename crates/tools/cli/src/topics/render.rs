@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash, time_text_in_seconds};
-use crate::{Output, archive};
+use crate::{Output, archive_summary};
 
 #[derive(Serialize)]
 struct SummaryJson<'a> {
@@ -112,7 +112,7 @@ pub(super) fn topics(
                 describe(topic, logs, output)?;
                 if let Some(archive) = archive_of(topic, logs) {
                     output.line("")?;
-                    archive::print_partitions(archive, output)?;
+                    archive_summary::print_partitions(archive, output)?;
                 }
             }
             Ok(())
