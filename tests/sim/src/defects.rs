@@ -107,8 +107,8 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         }
         // The other nodes refuse a node that has skipped its admission.
         Defect::FormClusterAlone => &["stopped"],
-        // The simulation has neither processor time nor output. Only real nodes show these.
-        Defect::KeepStarvedLeader | Defect::BlockOnLog => &[],
+        // The simulation has no output. Only real nodes show it.
+        Defect::BlockOnLog => &[],
     }
 }
 

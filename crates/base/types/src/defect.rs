@@ -105,8 +105,6 @@ defects! {
     FixedLease = "fixed-lease",
     /// A candidate starts a new election before a slow disk has stored the votes of the last.
     FixedElectionTimeout = "fixed-election-timeout",
-    /// Followers keep a leader for as long as its process runs, however little processor time it gets.
-    KeepStarvedLeader = "keep-starved-leader",
     /// A node waits until its log is read.
     BlockOnLog = "block-on-log",
 }

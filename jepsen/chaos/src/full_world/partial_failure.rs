@@ -39,9 +39,10 @@ enum Impairment {
     SlowNetwork,
     SlowDisks,
     StalledOutput,
+    StarvedCluster,
 }
 
-const IMPAIRMENTS: [Impairment; 7] = [
+const IMPAIRMENTS: [Impairment; 8] = [
     Impairment::ClosedPort,
     Impairment::LargePacketsLost,
     Impairment::SlowNode,
@@ -49,6 +50,7 @@ const IMPAIRMENTS: [Impairment; 7] = [
     Impairment::SlowNetwork,
     Impairment::SlowDisks,
     Impairment::StalledOutput,
+    Impairment::StarvedCluster,
 ];
 
 /// Applies the next impairment, checks the partitions, and ends it.
@@ -106,6 +108,12 @@ async fn impair(site: &mut Site, impairment: Impairment, leader: NodeId) -> anyh
         Impairment::SlowNode => impair_routes(cluster, delay, touches_leader),
         Impairment::SlowNetwork => impair_routes(cluster, delay, |_, _| true),
         Impairment::StarvedNode => Ok(cluster.node_mut(leader)?.limit_cpu(STARVED_PERCENT)?),
+        Impairment::StarvedCluster => {
+            for id in cluster.ids() {
+                cluster.node_mut(id)?.limit_cpu(STARVED_PERCENT)?;
+            }
+            Ok(())
+        }
         Impairment::SlowDisks => {
             for id in cluster.ids() {
                 cluster

@@ -202,7 +202,6 @@ fn leader_lost_at(group: &Group, round: &Round) -> Instant {
         None if group.is_only_voter() => return round.now,
         None => return heard_at + Duration::from_millis(group.timing.config.election_min_ms),
         Some(_) if group.is_vacated() => return round.now,
-        Some(_) if Defect::KeepStarvedLeader.is_planted() => return round.now + group.lease(),
         Some(leader) => leader,
     };
     if round.is_running(leader) && group.id != RaftGroupId::METADATA {
