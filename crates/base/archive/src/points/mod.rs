@@ -107,7 +107,8 @@ pub async fn restorable(store: &ArchiveStore, point: Point) -> Result<Option<Poi
 /// Stores a point as a whole. Fails if another writer has created one with this number.
 pub(crate) async fn create(store: &ArchiveStore, mut point: Point) -> Result<Point, ArchiveError> {
     point.bases.clear();
-    let (number, id) = (point.number, point.id);
+    let number = point.number;
+    let id = point.id;
     let encode = move || codec::message_of(&point).map(|message| codec::encode(&message));
     create_encoded(store, number, id, spawn_blocking(encode).await??).await
 }

@@ -152,7 +152,8 @@ impl Reader {
         offsets: Range<u64>,
         mut bytes_left: u64,
     ) -> Result<u64, ArchiveError> {
-        let (point, end) = (self.covering(owner, id, &offsets).await?, offsets.end);
+        let point = self.covering(owner, id, &offsets).await?;
+        let end = offsets.end;
         for entry in entries(&point, id, &offsets).iter().rev() {
             if entry.end_offset <= end && entry.bytes < bytes_left {
                 bytes_left -= entry.bytes;
@@ -262,7 +263,8 @@ impl Reader {
         let mut head = self.head.lock();
         head.take_if(|head| head.is_outdated(age_max));
         let start = || {
-            let (store, known) = (self.store.clone(), Arc::clone(&self.known));
+            let store = self.store.clone();
+            let known = Arc::clone(&self.known);
             let owner = owner.clone();
             Download::start(async move {
                 let after = known.load(Ordering::Relaxed).saturating_sub(1);

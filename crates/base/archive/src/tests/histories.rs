@@ -148,10 +148,8 @@ impl History {
     }
 
     async fn offload(&mut self) {
-        let (reader, owner) = (
-            Reader::new(self.faulty.clone(), 10_000),
-            &self.cluster.owner(),
-        );
+        let reader = Reader::new(self.faulty.clone(), 10_000);
+        let owner = &self.cluster.owner();
         let Ok(point) = reader.point(owner, |_| true).await else {
             return;
         };

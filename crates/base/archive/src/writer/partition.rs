@@ -110,7 +110,8 @@ impl PartitionWriter<'_> {
     }
 
     async fn write(&self, before: &SavedPartition, trust: Trust) -> Result<Copied, ArchiveError> {
-        let (round, cut) = (self.round, self.cut);
+        let round = self.round;
+        let cut = self.cut;
         let change = Change {
             before,
             cut,

@@ -49,7 +49,8 @@ impl Patches {
         oldest_ms: i64,
     ) -> Result<Point, ArchiveError> {
         point.bases.clear();
-        let (number, id) = (point.number, point.id);
+        let number = point.number;
+        let id = point.id;
         let now_ms = points::steady_ms(&point);
         let message = spawn_blocking(move || codec::message_of(&point)).await??;
         if message.len() < MESSAGE_BYTES_MIN {
@@ -66,7 +67,8 @@ impl Patches {
                 self.begun_at_ms = now_ms;
             }
         }
-        let (base, length) = (self.base.clone(), message.len());
+        let base = self.base.clone();
+        let length = message.len();
         let patch = spawn_blocking(move || codec::difference(&base, &message)).await?;
         self.last_bytes = patch.len();
         self.total_bytes += patch.len();

@@ -35,7 +35,7 @@ pub struct WriterStart {
     /// A point of this cluster, or 0 if there is none yet.
     #[n(1)]
     pub own_point: u64,
-    /// The last point, whoever had written it.
+    /// The number of the last point in the archive, from any cluster.
     #[n(2)]
     pub last_point: u64,
     /// The number of the latest recovery at that time.
