@@ -5,7 +5,7 @@ import { send } from '../api/send';
 import { bytes, duration } from '../format/numbers';
 import { visible } from '../format/text';
 import { unitsOf, withoutUnit } from '../format/units';
-import type { Column } from '../table/column';
+import { actionsColumn, type Column } from '../table/column';
 import { Table } from '../table/Table';
 import { Badge } from '../ui/Badge';
 import { Empty } from '../ui/Empty';
@@ -65,11 +65,9 @@ export function Settings({
       ),
       layout: 'wrap',
     },
-    {
-      title: 'Actions',
-      cell: ([key, value]) => <ChangeButton look="small" change={settingChange(owner, { key, value })} />,
-      layout: 'number',
-    },
+    actionsColumn(([key, value]) => (
+      <ChangeButton look="small" change={settingChange(owner, { key, value })} />
+    )),
   ];
   return (
     <Table

@@ -5,6 +5,9 @@ export interface JsonToken {
 
 const TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],]+/g;
 
+const ESCAPE = /\\u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|\\u[\da-fA-F]{4}|\\./g;
+const JSON_START = /^[\s[{]*"/;
+
 /** Without a limit, the indentation of deeply nested values grows with the square of their size. */
 const INDENT_LEVELS_MAX = 32;
 
@@ -15,6 +18,20 @@ export function isJson(text: string): boolean {
   } catch {
     return false;
   }
+}
+
+/**
+ * Replaces escapes such as `\u00eb` with their characters, and leaves the rest as it is, including all digits. It also accepts
+ * the beginning of a document that was cut. Text that is not JSON is not changed.
+ */
+export function unescapeJson(text: string): string {
+  if (!text.includes('\\u') || !(JSON_START.test(text) || isJson(text))) return text;
+  return text.replace(ESCAPE, (escape) => {
+    if (escape.length === 2) return escape;
+    const character: string = JSON.parse(`"${escape}"`);
+    // Quotes, backslashes, control characters and halves of surrogate pairs need their escapes.
+    return JSON.stringify(character) === `"${character}"` ? character : escape;
+  });
 }
 
 /** Indents valid JSON. Unlike `JSON.parse`, it keeps large numbers, repeated keys and escapes as they are. */

@@ -1,6 +1,7 @@
 import { hasCode } from '../api/problem';
 import type { TopicRecord } from '../api/records';
 import { isJson } from '../format/json';
+import { UNKNOWN } from '../format/numbers';
 import { oneLine } from '../format/text';
 import { ExportButtons } from '../records/ExportButtons';
 import { OpenRecord } from '../records/RecordDialog';
@@ -35,9 +36,9 @@ const COLUMNS: Column<Entry>[] = [
       </a>
     ),
   },
-  secondary({ title: 'Principal', value: (entry) => entry.principal }),
+  secondary({ title: 'Principal', cell: ({ principal }) => <Name text={principal ?? UNKNOWN} /> }),
   { title: 'Action', value: (entry) => entry.action },
-  { title: 'Resource', cell: ({ record }) => <span class="clipped">{oneLine(record.key ?? '')}</span> },
+  { title: 'Resource', cell: ({ record }) => <Name text={record.key ?? ''} /> },
   secondary({
     title: 'Details',
     cell: ({ details = {} }) => (
@@ -56,6 +57,14 @@ const COLUMNS: Column<Entry>[] = [
     cell: ({ outcome }) => outcome && <Badge tone={outcome === 'OK' ? 'good' : 'critical'}>{outcome}</Badge>,
   },
 ];
+
+function Name({ text }: { text: string }) {
+  return (
+    <span class="clipped name" title={oneLine(text, 400)}>
+      {oneLine(text)}
+    </span>
+  );
+}
 
 export function AuditPage() {
   const [text, resource] = [useParameter('text'), useParameter('resource')];

@@ -4,9 +4,11 @@ import type { Change } from '../changes/change';
 import { ChangeButton } from '../changes/ChangeButton';
 import { count } from '../format/numbers';
 import { oneLine } from '../format/text';
+import { keyOf, preview } from '../records/payload';
+import { Preview } from '../records/Preview';
 import { API_URL } from '../routing/base';
 import { links } from '../routing/links';
-import { type Column, linkColumn, secondary, timeColumn } from '../table/column';
+import { actionsColumn, type Column, linkColumn, secondary, timeColumn } from '../table/column';
 import { Table } from '../table/Table';
 import { Empty } from '../ui/Empty';
 import { Loaded } from '../ui/Loaded';
@@ -16,26 +18,28 @@ import { Time } from '../ui/Time';
 const COLUMNS: Column<Scheduled>[] = [
   timeColumn('Due', (message) => message.due),
   linkColumn('Topic', (message) => message.topic, links.topic),
-  labelColumn('Message id', (message) => message.message_id),
-  secondary(labelColumn('Key', (message) => message.key ?? message.key_base64)),
+  {
+    title: 'Message id',
+    value: (message) => message.message_id,
+    cell: (message) => oneLine(message.message_id ?? '', 80),
+    layout: 'wrap',
+  },
+  secondary({
+    title: 'Key',
+    value: (message) => {
+      const key = keyOf(message);
+      return key && preview(key);
+    },
+    cell: (message) => <Preview payload={keyOf(message)} part="key" />,
+    layout: 'wrap',
+  }),
   secondary({
     title: 'Id',
     value: (message) => message.scheduled_id,
     cell: (message) => <code>{message.scheduled_id}</code>,
   }),
-  {
-    title: 'Actions',
-    cell: (message) => <ChangeButton look="small" change={cancellation(message)} />,
-    layout: 'number',
-  },
+  actionsColumn((message) => <ChangeButton look="small" change={cancellation(message)} />),
 ];
-
-function labelColumn(
-  title: string,
-  label: (message: Scheduled) => string | null | undefined,
-): Column<Scheduled> {
-  return { title, value: label, cell: (message) => oneLine(label(message) ?? '', 80), layout: 'wrap' };
-}
 
 export function ScheduledPage() {
   const query = useQuery(scheduledQuery);

@@ -1,12 +1,13 @@
 import { Download } from 'lucide-preact';
 import { useMemo, useState } from 'preact/hooks';
-import { indentJson, isJson } from '../format/json';
+import { indentJson, isJson, unescapeJson } from '../format/json';
 import { bytes } from '../format/numbers';
 import { visible } from '../format/text';
 import { Choice } from '../ui/Choice';
 import { CopyButton } from '../ui/CopyButton';
 import { download } from './export';
-import { bytesOf, hexDump, type Payload } from './payload';
+import { hintsOf } from './hints';
+import { base64Of, bytesOf, hexDump, type Payload, textOf } from './payload';
 
 /** Laying out megabytes of text would freeze the page. The download has everything. */
 const SHOWN_BYTES_MAX = 64 << 10;
@@ -18,13 +19,14 @@ export function PayloadView({ payload, fileName }: { payload: Payload; fileName:
   const shown = content.subarray(0, SHOWN_BYTES_MAX);
   const isCut = shown.length < content.length;
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(shown);
+  const isBinary = textOf(payload) === null;
+  const hints = isBinary ? hintsOf(payload, 'value') : [];
 
-  const views: [View, ...View[]] =
-    'base64' in payload
-      ? ['Bytes', 'Text']
-      : !isCut && isJson(text)
-        ? ['JSON', 'Text', 'Bytes']
-        : ['Text', 'Bytes'];
+  const views: [View, ...View[]] = isBinary
+    ? ['Bytes', 'Text']
+    : !isCut && isJson(text)
+      ? ['JSON', 'Text', 'Bytes']
+      : ['Text', 'Bytes'];
   const [view, setView] = useState(views[0]);
   return (
     <>
@@ -36,14 +38,15 @@ export function PayloadView({ payload, fileName }: { payload: Payload; fileName:
             {bytes(content.length)}
           </span>
           <CopyButton
-            label={'text' in payload ? 'Copy' : 'Copy as base64'}
-            text={() => ('text' in payload ? payload.text : payload.base64)}
+            label={isBinary ? 'Copy as base64' : 'Copy'}
+            text={() => textOf(payload) ?? base64Of(payload)}
           />
           <button type="button" class="button" onClick={() => download(fileName, content)}>
             <Download /> Download
           </button>
         </div>
       </div>
+      {hints.length > 0 && <p class="muted">{hints.map((hint) => hint.explanation).join(' ')}</p>}
       <pre
         class={view === 'Bytes' ? 'payload' : 'payload wrapped'}
         role="group"
@@ -59,7 +62,7 @@ export function PayloadView({ payload, fileName }: { payload: Payload; fileName:
 export function Json({ text }: { text: string }) {
   return (
     <>
-      {indentJson(text).map(({ kind, text }) =>
+      {indentJson(unescapeJson(text)).map(({ kind, text }) =>
         kind === 'layout' ? text : <span class={`json-${kind}`}>{visible(text)}</span>,
       )}
     </>

@@ -17,12 +17,14 @@ import { Loaded } from '../ui/Loaded';
 import { Section } from '../ui/Section';
 import { TimeInBothZones } from '../ui/Time';
 import { originOf } from './deadLetter';
-import { keyOf, type Payload, valueOf } from './payload';
+import type { Part } from './hints';
+import { keyOf, type Payload, textOf, valueOf } from './payload';
 import { PayloadView } from './PayloadView';
-import { Preview } from './RecordGrid';
+import { Preview } from './Preview';
 import { Timeline } from './Timeline';
 
 const FIELD_CHARACTERS_MAX = 4_096;
+const FIELD_BYTES_MAX = 1_024;
 
 type Actions = (record: TopicRecord) => ComponentChildren;
 
@@ -62,7 +64,11 @@ function StoredRecord({ position, actions }: { position: Position; actions?: Act
 
 const HEADER_COLUMNS: Column<TopicRecord['headers'][number]>[] = [
   { title: 'Name', cell: (header) => <code>{oneLine(header.key)}</code>, layout: 'wrap' },
-  { title: 'Value', cell: (header) => <ShortPayload payload={valueOf(header)} />, layout: 'wrap' },
+  {
+    title: 'Value',
+    cell: (header) => <ShortPayload payload={valueOf(header)} part="header" />,
+    layout: 'wrap',
+  },
 ];
 
 function RecordDetails({
@@ -87,7 +93,7 @@ function RecordDetails({
       <Facts
         facts={{
           Time: <TimeInBothZones at={record.timestamp_ms} />,
-          Key: <ShortPayload payload={keyOf(record)} />,
+          Key: <ShortPayload payload={keyOf(record)} part="key" />,
         }}
       />
       <Section title="Value">
@@ -119,12 +125,14 @@ function RecordDetails({
   );
 }
 
-function ShortPayload({ payload }: { payload: Payload | null }) {
-  if (!payload || 'base64' in payload) return <Preview payload={payload} absent="none" />;
-  const isCut = payload.text.length > FIELD_CHARACTERS_MAX;
+/** Text is shown as it is stored, because a search by key needs that form. */
+function ShortPayload({ payload, part }: { payload: Payload | null; part: Part }) {
+  const text = payload && textOf(payload);
+  if (!text) return <Preview payload={payload} part={part} bytesMax={FIELD_BYTES_MAX} />;
+  const isCut = text.length > FIELD_CHARACTERS_MAX;
   return (
     <code>
-      <bdi>{visible(payload.text.slice(0, FIELD_CHARACTERS_MAX))}</bdi>
+      <bdi>{visible(text.slice(0, FIELD_CHARACTERS_MAX))}</bdi>
       {isCut && '…'}
     </code>
   );

@@ -3,10 +3,10 @@ import { bytes } from '../format/numbers';
 import { withParameters } from '../routing/location';
 import { type Column, numberColumn, secondary } from '../table/column';
 import { Grid } from '../table/Grid';
-import { Badge } from '../ui/Badge';
 import { Time } from '../ui/Time';
 import { FieldChoice, useFieldColumns } from './fields';
-import { keyOf, type Payload, preview, valueOf } from './payload';
+import { keyOf, valueOf } from './payload';
+import { Preview } from './Preview';
 
 export type RecordColumn = Column<TopicRecord>;
 
@@ -41,14 +41,14 @@ export function RecordGrid({ records, extraColumns = [] }: Props) {
       title: 'Key',
       cell: (record) => (
         <span class="clipped">
-          <Preview payload={keyOf(record)} absent="none" />
+          <Preview payload={keyOf(record)} part="key" />
         </span>
       ),
     }),
     ...fieldColumns,
     {
       title: 'Value',
-      cell: (record) => <Preview payload={valueOf(record)} absent="tombstone" />,
+      cell: (record) => <Preview payload={valueOf(record)} part="value" />,
       layout: 'wide',
     },
   ];
@@ -58,18 +58,6 @@ export function RecordGrid({ records, extraColumns = [] }: Props) {
     <>
       <FieldChoice records={records} />
       <Grid label="Records" rows={records} columns={columns} rowKey={positionOf} />
-    </>
-  );
-}
-
-export function Preview({ payload, absent }: { payload: Payload | null; absent: string }) {
-  if (!payload) return <span class="muted">{absent}</span>;
-  return (
-    <>
-      {'base64' in payload && <Badge tone="neutral">bytes</Badge>}{' '}
-      <code>
-        <bdi>{preview(payload)}</bdi>
-      </code>
     </>
   );
 }

@@ -1,5 +1,5 @@
 import type { TopicRecord } from '../api/records';
-import { membersOf } from '../format/json';
+import { membersOf, unescapeJson } from '../format/json';
 import { UNKNOWN } from '../format/numbers';
 import { oneLine } from '../format/text';
 import { redirect, useParameter, withParameters } from '../routing/location';
@@ -29,7 +29,7 @@ export function useFieldColumns(records: TopicRecord[]): Column<TopicRecord>[] {
     title: `.${oneLine(name, 40)}`,
     cell: (record) => (
       <code>
-        <bdi>{oneLine(fields.get(record)?.get(name) ?? UNKNOWN, 60)}</bdi>
+        <bdi>{oneLine(unescapeJson(fields.get(record)?.get(name) ?? UNKNOWN), 60)}</bdi>
       </code>
     ),
   }));

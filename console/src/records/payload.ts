@@ -1,10 +1,14 @@
 import type { TopicRecord } from '../api/records';
+import { unescapeJson } from '../format/json';
 import { oneLine } from '../format/text';
 
 /** A key, a value or the value of a header. The API sends it as base64 if it is not valid UTF-8. */
 export type Payload = { text: string } | { base64: string };
 
-const PREVIEW_BYTES = 24;
+/** Control characters, except for tabs, line ends and the colour codes of terminals. */
+const CONTROL = /[\0-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f\x7f]|\x1b(?!\[)/;
+/** Only the beginning counts, so a value that a search has cut looks like the whole one. */
+const CHARACTERS_EXAMINED = 1_024;
 
 export const keyOf = (record: Pick<TopicRecord, 'key' | 'key_base64'>) =>
   payload(record.key, record.key_base64);
@@ -24,11 +28,31 @@ export function bytesOf(payload: Payload): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
-/** The beginning of a payload on one line. */
-export function preview(payload: Payload): string {
-  if ('text' in payload) return oneLine(payload.text);
-  const start = payload.base64.slice(0, (PREVIEW_BYTES / 3) * 4);
-  return hex(bytesOf({ base64: start })) + (start === payload.base64 ? '' : ' …');
+export function base64Of(payload: Payload): string {
+  if ('base64' in payload) return payload.base64;
+  return btoa(Array.from(bytesOf(payload), (byte) => String.fromCharCode(byte)).join(''));
+}
+
+/** Returns null for binary data, even if it is valid UTF-8. */
+export function textOf(payload: Payload): string | null {
+  return 'text' in payload && isReadable(payload.text) ? payload.text : null;
+}
+
+/** Up to `count` bytes. It does not decode the rest. */
+export function firstBytes(payload: Payload, count: number): Uint8Array {
+  const start =
+    'text' in payload
+      ? { text: payload.text.slice(0, count + 1) }
+      : { base64: payload.base64.slice(0, Math.ceil(count / 3) * 4) };
+  return bytesOf(start).subarray(0, count);
+}
+
+/** The beginning of a payload on one line: as text if it is readable, and otherwise in hexadecimal. */
+export function preview(payload: Payload, bytesMax = 24): string {
+  const text = textOf(payload);
+  if (text !== null) return oneLine(unescapeJson(text));
+  const start = firstBytes(payload, bytesMax + 1);
+  return hex(start.subarray(0, bytesMax)) + (start.length > bytesMax ? ' …' : '');
 }
 
 /** Formats like `hexdump -C`. */
@@ -40,6 +64,21 @@ export function hexDump(bytes: Uint8Array): string {
     lines.push(`${start.toString(16).padStart(8, '0')}  ${hex(row).padEnd(47)}  ${letters}`);
   }
   return lines.join('\n');
+}
+
+/** Binary data is often valid UTF-8 by chance, such as Protobuf with small numbers. */
+function isReadable(text: string): boolean {
+  const start = text.slice(0, CHARACTERS_EXAMINED);
+  return !CONTROL.test(start) && !isProtobufOfStrings(start);
+}
+
+/** The tag of a string in field 1 is a line feed, and many lengths are printable characters. */
+function isProtobufOfStrings(text: string): boolean {
+  if (!text.startsWith('\n')) return false;
+  const bytes = new TextEncoder().encode(text);
+  let index = 0;
+  while (index + 1 < bytes.length && (bytes[index]! & 7) === 2) index += 2 + bytes[index + 1]!;
+  return index === bytes.length;
 }
 
 function hex(bytes: Uint8Array): string {

@@ -1,5 +1,6 @@
 import type { QueryParameters } from '../api/call';
 import type { TopicRecord } from '../api/records';
+import { unescapeJson } from '../format/json';
 import { address } from '../routing/location';
 import { useStore } from '../store';
 
@@ -39,5 +40,7 @@ export const isFiltered = ({ key, text, filter }: Selection) => Boolean(key || t
 /** Applies the key and the text to a record of a tail. The nodes filter only searches. */
 export function matches({ key, text }: Selection, record: TopicRecord): boolean {
   const parts = [record.key, record.value, ...record.headers.map((header) => header.value)];
-  return (!key || record.key === key) && (!text || parts.some((part) => part?.includes(text)));
+  const hasText = (part?: string | null) =>
+    part != null && (part.includes(text) || unescapeJson(part).includes(text));
+  return (!key || record.key === key) && (!text || parts.some(hasText));
 }

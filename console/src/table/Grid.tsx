@@ -3,6 +3,9 @@ import { UNKNOWN } from '../format/numbers';
 import { oneLine } from '../format/text';
 import type { Column } from './column';
 
+/** A longer name can break, so that it does not push other columns out of view. */
+const SHORT_CHARACTERS_MAX = 20;
+
 export interface GridProps<Row> {
   label: string;
   rows: Row[];
@@ -37,7 +40,7 @@ export function Grid<Row>({ label, rows, columns, rowKey, heading }: Props<Row>)
           {rows.map((row) => (
             <tr key={rowKey(row)} onClick={followRowLink}>
               {columns.map((column) => (
-                <td key={column.title} class={classOf(column)}>
+                <td key={column.title} class={`${classOf(column)} ${isShort(column, row) ? 'short' : ''}`}>
                   {column.cell ? column.cell(row) : oneLine(String(column.value?.(row) ?? UNKNOWN))}
                 </td>
               ))}
@@ -47,6 +50,10 @@ export function Grid<Row>({ label, rows, columns, rowKey, heading }: Props<Row>)
       </table>
     </div>
   );
+}
+
+function isShort<Row>({ layout, value }: Column<Row>, row: Row): boolean {
+  return layout === 'wrap' && value !== undefined && String(value(row) ?? '').length <= SHORT_CHARACTERS_MAX;
 }
 
 /** A click anywhere in a row follows its link with the class `row-link`, unless the user is selecting text. */

@@ -11,8 +11,8 @@ export interface Column<Row> {
   showsTitle?: boolean;
   /** By default the value as text. */
   cell?: (row: Row) => ComponentChildren;
-  /** `wide` takes the remaining width and cuts longer content. */
-  layout?: 'number' | 'wide' | 'wrap';
+  /** `wide` takes the remaining width and cuts longer content. `actions` stays in view when the table scrolls. */
+  layout?: 'number' | 'wide' | 'wrap' | 'actions';
   /** Hidden on narrow screens. */
   secondary?: boolean;
 }
@@ -47,6 +47,10 @@ export function timeColumn<Row>(
   at: (row: Row) => number | string | null | undefined,
 ): Column<Row> {
   return { title, value: at, cell: (row) => <Time at={at(row)} /> };
+}
+
+export function actionsColumn<Row>(buttons: (row: Row) => ComponentChildren): Column<Row> {
+  return { title: 'Actions', cell: (row) => <div class="buttons">{buttons(row)}</div>, layout: 'actions' };
 }
 
 export function secondary<Row>(column: Column<Row>): Column<Row> {

@@ -12,6 +12,7 @@ interface Props {
 
 type InputProps = Props & { type?: 'text' | 'number' | 'password' | 'datetime-local'; min?: number };
 type SelectProps = Props & { options: [value: string, title: string][]; onChange?: (value: string) => void };
+type CheckProps = Pick<Props, 'label' | 'name'> & { onChange?: (isChecked: boolean) => void };
 
 export function Field({ label, hint, initial, type = 'text', ...input }: InputProps) {
   return (
@@ -31,7 +32,12 @@ export function Field({ label, hint, initial, type = 'text', ...input }: InputPr
   );
 }
 
-export function TextField({ label, hint, initial, ...textarea }: Props & { rows: number }) {
+export function TextField({
+  label,
+  hint,
+  initial,
+  ...textarea
+}: Props & { rows: number; disabled?: boolean }) {
   return (
     <Labelled label={label} hint={hint}>
       {(ids) => <textarea {...ids} {...textarea} defaultValue={initial} spellcheck={false} />}
@@ -55,10 +61,11 @@ export function SelectField({ label, hint, name, initial, options, onChange }: S
   );
 }
 
-export function CheckField({ label, name }: Pick<Props, 'label' | 'name'>) {
+export function CheckField({ label, name, onChange }: CheckProps) {
   return (
     <label class="check">
-      <input type="checkbox" name={name} /> {label}
+      <input type="checkbox" name={name} onChange={(event) => onChange?.(event.currentTarget.checked)} />{' '}
+      {label}
     </label>
   );
 }

@@ -9,6 +9,8 @@ import { startDevServer } from '../../scripts/dev-server.js';
 import { closeServer, stopProcess } from './processes.js';
 
 export const BINARY = process.env.FLOTILLA;
+/** The nodes use the 300 ports from this one. */
+const BASE_PORT = Number(process.env.CONSOLE_BASE_PORT ?? 21_000);
 
 /** Real nodes, run by `flotilla dev`. */
 export class Cluster {
@@ -119,7 +121,7 @@ export class Cluster {
     let log;
     // Another program may have one of the ports.
     for (let attempt = 0; attempt < 5; attempt++) {
-      this.#port = 21_000 + randomInt(10) * 30;
+      this.#port = BASE_PORT + randomInt(10) * 30;
       this.#directory = await mkdtemp(join(tmpdir(), 'flotilla-console-'));
       const child = this.#spawn(
         ['dev', '--base-port', this.#port, '--data-dir', this.#directory, ...options],

@@ -5,8 +5,8 @@ import { button, confirm, field, goTo, preview, rowsOf, shows } from '../harness
 import { useCluster } from '../harness/suite.js';
 
 const MARKUP = '<img src=x onerror=alert(1)><script>alert(2)</script>';
-const CONTROLS = 'a\u0000\u001b[31m\u202egnp.exe';
-const ESCAPED_CONTROLS = 'a\\u0000\\u001b[31m\\u202egnp.exe';
+const CONTROLS = 'a\u0085\u001b[31m\u202egnp.exe';
+const ESCAPED_CONTROLS = 'a\\u0085\\u001b[31m\\u202egnp.exe';
 const FORMULA = '=1+1,"x"';
 const INVALID_UTF8 = Buffer.from([0xff, 0xfe, 0x00, 0x41]).toString('base64');
 
@@ -31,10 +31,11 @@ describe('bad input', () => {
         value_base64: INVALID_UTF8,
         headers: [{ key: 'bytes', value_base64: INVALID_UTF8 }],
       },
+      { value: 'a\0b' },
       { value: '{"id":12345678901234567890123,"<b>":"\\"}"}' },
     ]);
     const page = await suite.open(t, '/topics/hostile?from=oldest');
-    await shows(page, '5 records shown');
+    await shows(page, '6 records shown');
 
     for (const [offset, text] of [MARKUP, ESCAPED_CONTROLS, FORMULA, 'ff fe 00 41'].entries()) {
       const row = rowsOf(page, 'Records').nth(offset);

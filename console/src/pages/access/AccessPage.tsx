@@ -5,7 +5,7 @@ import { settingsQuery } from '../../api/settings';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { links } from '../../routing/links';
 import type { Route } from '../../routing/route';
-import { type Column, timeColumn } from '../../table/column';
+import { actionsColumn, type Column, timeColumn } from '../../table/column';
 import { Table } from '../../table/Table';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
@@ -22,11 +22,7 @@ const RULE_COLUMNS: Column<string>[] = [
   { title: 'Principal', value: word(0), layout: 'wrap' },
   { title: 'Action', value: word(1) },
   { title: 'Resource', value: (rule) => rule.split(' ').slice(2).join(' '), layout: 'wrap' },
-  {
-    title: 'Change',
-    cell: (rule) => <ChangeButton look="small" change={revocation(rule)} />,
-    layout: 'number',
-  },
+  actionsColumn((rule) => <ChangeButton look="small" change={revocation(rule)} />),
 ];
 
 export function AccessPage({ name: tab }: Route) {

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { type Quota, quotasQuery, type QuotaUse, usageQuery } from '../../api/quotas';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { visible } from '../../format/text';
-import { type Column, numberColumn } from '../../table/column';
+import { actionsColumn, type Column, numberColumn } from '../../table/column';
 import { Table } from '../../table/Table';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
@@ -33,21 +33,17 @@ export function Quotas() {
         (value) => amount(limit, value),
       ),
     ),
-    {
-      title: 'Actions',
-      cell: (quota) => (
-        <>
-          {!quota.principal.endsWith('*') && (
-            <button type="button" class="button small" onClick={() => setPrincipal(quota.principal)}>
-              Show use
-            </button>
-          )}{' '}
-          <ChangeButton look="small" change={quotaChange(quota)} />{' '}
-          <ChangeButton look="small" change={quotaDeletion(quota)} />
-        </>
-      ),
-      layout: 'number',
-    },
+    actionsColumn((quota) => (
+      <>
+        {!quota.principal.endsWith('*') && (
+          <button type="button" class="button small" onClick={() => setPrincipal(quota.principal)}>
+            Show use
+          </button>
+        )}
+        <ChangeButton look="small" change={quotaChange(quota)} />
+        <ChangeButton look="small" change={quotaDeletion(quota)} />
+      </>
+    )),
   ];
   return (
     <>

@@ -17,7 +17,7 @@ import { Section } from '../../ui/Section';
 import { Stat, Stats } from '../../ui/Stats';
 import { FindingsAbout } from '../overview/Findings';
 import { groupDeletion, offsetReset } from './changes';
-import { groupState } from './state';
+import { groupState, totalLag } from './state';
 
 type PartitionLag = Group['partitions'][number];
 type Member = Group['members'][number];
@@ -76,7 +76,7 @@ function GroupDetails({ group }: { group: Group }) {
     <>
       <FindingsAbout kind="group" name={name} />
       <Stats>
-        <Stat label="Lag" value={count(knownSum(partitions.map((lag) => lag.lag)))} note="records" />
+        <Stat label="Lag" value={totalLag(partitions.map((lag) => lag.lag))} note="records" />
         <Stat
           label="Oldest unread record"
           value={lacksAge ? UNKNOWN : seconds(largest(partitions.map((lag) => lag.lag_seconds)))}

@@ -2,7 +2,7 @@ import { useQuery } from '@tanstack/preact-query';
 import type { Bodies } from '../../api/call';
 import { type GroupLag, useVisibleCluster } from '../../api/cluster';
 import { groupName, groupsQuery } from '../../api/groups';
-import { count, duration, knownSum, largest } from '../../format/numbers';
+import { count, duration, knownSum, largest, UNKNOWN } from '../../format/numbers';
 import { oneLine } from '../../format/text';
 import { links } from '../../routing/links';
 import { type Column, numberColumn, secondary, stateColumn } from '../../table/column';
@@ -10,7 +10,7 @@ import { Table } from '../../table/Table';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
-import { groupState } from './state';
+import { groupState, totalLag } from './state';
 
 type Row = Bodies['GroupLine'] & { lags?: GroupLag[] };
 
@@ -28,7 +28,12 @@ const COLUMNS: Column<Row>[] = [
     layout: 'wrap',
   }),
   secondary(numberColumn('Members', (row) => row.members, count)),
-  numberColumn('Lag', (row) => row.lags && knownSum(row.lags.map((lag) => lag.records)), count),
+  {
+    title: 'Lag',
+    value: (row) => row.lags && knownSum(row.lags.map((lag) => lag.records)),
+    cell: (row) => (row.lags ? totalLag(row.lags.map((lag) => lag.records)) : UNKNOWN),
+    layout: 'number',
+  },
   secondary(
     numberColumn('Oldest unread', (row) => row.lags && largest(row.lags.map((lag) => lag.lag_ms)), duration),
   ),

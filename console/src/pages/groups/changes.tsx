@@ -17,6 +17,8 @@ import { TimeField } from '../../ui/TimeField';
 interface Move {
   partition: number;
   before: number | null;
+  /** The oldest unread offset. Without a committed offset, all records of the partition are unread. */
+  unread: number;
   after: number;
   highWatermark: number;
 }
@@ -45,7 +47,7 @@ export function offsetReset({ group: name, partitions }: Group): Change {
     async plan(form) {
       const topic = form.text('topic');
       const moves = await planMoves(await describeIdleGroup(name), topic, form);
-      const distances = moves.map(({ before, after }) => after - (before ?? after));
+      const distances = moves.map(({ unread, after }) => after - unread);
       const skipped = sum(distances.filter((distance) => distance > 0));
       const repeated = -sum(distances.filter((distance) => distance < 0));
       return {
@@ -78,10 +80,11 @@ export function groupDeletion(name: string): Change {
     typedName: name,
     async plan() {
       const { partitions } = await describeIdleGroup(name);
+      const offsets = partitions.filter((lag) => lag.committed_offset != null);
       return {
         effect: (
           <p>
-            This deletes {counted(partitions.length, 'committed offset')}. A consumer that joins later starts
+            This deletes {counted(offsets.length, 'committed offset')}. A consumer that joins later starts
             like a new group. No records are deleted.
           </p>
         ),
@@ -146,9 +149,12 @@ async function planMoves(group: Group, topic: string, form: FormValues): Promise
         throw new Error(`partition ${partition} has the offsets ${count(offset)} to ${count(highWatermark)}`);
       }
       const committed = group.partitions.find((lag) => lag.topic === topic && lag.partition === partition);
+      const before = committed?.committed_offset ?? null;
+      const unread = before ?? (await resolveOffset(topic, partition, { offset: 'earliest' })).offset;
       return {
         partition,
-        before: committed?.committed_offset ?? null,
+        unread,
+        before,
         after: wanted ?? offset,
         highWatermark,
       };

@@ -30,7 +30,7 @@ const COLUMNS: Column<Partition>[] = [
   }),
   secondary(numberColumn('Log start offset', (partition) => partition.log_start_offset, count)),
   secondary(numberColumn('High watermark', (partition) => partition.high_watermark, count)),
-  secondary(numberColumn('Size', (partition) => partition.stored_bytes, bytes)),
+  secondary(numberColumn('On disk', (partition) => partition.stored_bytes, bytes)),
 ];
 
 const COLUMNS_WITH_TOPIC: Column<Partition>[] = [

@@ -123,7 +123,7 @@ function Figures({ cluster: { nodes, topics, partitions, lags } }: { cluster: Cl
       <Stat
         label="Stored"
         value={`${isComplete ? '' : '≥ '}${bytes(sum(topics.map((topic) => topic.stored_bytes)))}`}
-        note="in one replica"
+        note="on disk, in one replica"
       />
       <Stat
         label="Oldest unread record"

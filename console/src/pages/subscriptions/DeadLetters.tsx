@@ -11,7 +11,7 @@ import { answerOf, reasonOf } from '../../records/deadLetter';
 import { RecordBrowser } from '../../records/RecordBrowser';
 import type { RecordColumn } from '../../records/RecordGrid';
 import { withParameters } from '../../routing/location';
-import { type Column, numberColumn, secondary, timeColumn } from '../../table/column';
+import { actionsColumn, type Column, numberColumn, secondary, timeColumn } from '../../table/column';
 import { Grid } from '../../table/Grid';
 import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
@@ -115,16 +115,8 @@ function causeColumns(subscription: Subscription): Column<Cause>[] {
     }),
     secondary(timeColumn('Latest', ([newest]) => newest.timestamp_ms)),
     numberColumn('Count', (cause) => cause.length, count),
-    {
-      title: 'Action',
-      cell: ([newest]) => (
-        <ChangeButton
-          look="small"
-          label="Redrive these"
-          change={redrive(subscription, causeFilter(newest))}
-        />
-      ),
-      layout: 'number',
-    },
+    actionsColumn(([newest]) => (
+      <ChangeButton look="small" label="Redrive these" change={redrive(subscription, causeFilter(newest))} />
+    )),
   ];
 }

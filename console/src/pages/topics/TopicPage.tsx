@@ -18,6 +18,7 @@ import { partitionIncrease, topicDeletion, topicSettings } from './changes';
 import { publication, republication } from './publication';
 import { Schemas } from './Schemas';
 import { TOPIC_SETTINGS } from './settingNotes';
+import { useTiering } from './tiering';
 import { Traffic } from './Traffic';
 
 export function TopicPage({ name, tab }: Route) {
@@ -73,7 +74,11 @@ export function TopicPage({ name, tab }: Route) {
 function Summary({ topic }: { topic: Topic }) {
   const size = useVisibleCluster().data?.topics.find(({ name }) => name === topic.name);
   const parts = [counted(topic.partitions.length, 'partition'), counted(topic.replication_factor, 'replica')];
-  if (size?.records != null) parts.push(counted(size.records, 'record'), bytes(size.stored_bytes));
+  const { isTiered, archivedOnly } = useTiering(topic);
+  const place = isTiered || archivedOnly > 0 ? ' on disk' : '';
+  if (size?.records != null) parts.push(counted(size.records, 'record'), bytes(size.stored_bytes) + place);
+  if (archivedOnly > 0) parts.push(`${counted(archivedOnly, 'record')} only in the archive`);
+  else if (isTiered) parts.push('older records move to the archive');
   return <span class="muted">{parts.join(' · ')}</span>;
 }
 

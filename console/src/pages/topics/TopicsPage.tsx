@@ -3,7 +3,7 @@ import type { Bodies } from '../../api/call';
 import { type Cluster, useVisibleCluster } from '../../api/cluster';
 import { isInternal, topicsQuery } from '../../api/topics';
 import { ChangeButton } from '../../changes/ChangeButton';
-import { bytes, count, duration, perSecond } from '../../format/numbers';
+import { count, duration, perSecond } from '../../format/numbers';
 import { links } from '../../routing/links';
 import { redirect, useParameter, withParameters } from '../../routing/location';
 import { type Column, linkColumn, numberColumn, secondary, stateColumn } from '../../table/column';
@@ -13,7 +13,7 @@ import { Empty } from '../../ui/Empty';
 import { Loaded } from '../../ui/Loaded';
 import { Page } from '../../ui/Page';
 import { topicCreation } from './changes';
-import { Policy, useHealth, useRate } from './vitals';
+import { Policy, Size, useHealth, useRate } from './vitals';
 
 type Row = Bodies['TopicLine'];
 
@@ -69,9 +69,19 @@ function columns(
     stateColumn((topic) => health(topic.name)),
     secondary(numberColumn('Rate', (topic) => rate(topic.name), perSecond)),
     numberColumn('Records', (topic) => sizes.get(topic.name)?.records, count),
-    numberColumn('Size', (topic) => sizes.get(topic.name)?.stored_bytes, bytes),
+    {
+      title: 'Size',
+      value: (topic) => sizes.get(topic.name)?.stored_bytes,
+      cell: (topic) => <Size topic={topic.name} storedBytes={sizes.get(topic.name)?.stored_bytes} />,
+      layout: 'number',
+    },
     secondary(numberColumn('Oldest record', (topic) => sizes.get(topic.name)?.age_ms || null, duration)),
-    secondary({ title: 'Policy', showsTitle: true, cell: (topic) => <Policy topic={topic.name} /> }),
+    secondary({
+      title: 'Policy',
+      showsTitle: true,
+      cell: (topic) => <Policy topic={topic.name} />,
+      layout: 'wrap',
+    }),
     secondary(numberColumn('Partitions', (topic) => topic.partitions, count)),
     secondary(numberColumn('Replicas', (topic) => topic.replication_factor, count)),
   ];

@@ -1,3 +1,4 @@
+import { useState } from 'preact/hooks';
 import type { Bodies } from '../../api/call';
 import { Problem } from '../../api/problem';
 import { publishRecord, type TopicRecord } from '../../api/records';
@@ -5,11 +6,11 @@ import type { Change, Plan } from '../../changes/change';
 import { isJson } from '../../format/json';
 import { bytes } from '../../format/numbers';
 import { oneLine } from '../../format/text';
-import { bytesOf, keyOf, valueOf } from '../../records/payload';
-import { Preview } from '../../records/RecordGrid';
+import { bytesOf, keyOf, type Payload, textOf, valueOf } from '../../records/payload';
+import { Preview } from '../../records/Preview';
 import { links } from '../../routing/links';
 import { Facts } from '../../ui/Facts';
-import { Field, TextField } from '../../ui/Field';
+import { CheckField, Field, TextField } from '../../ui/Field';
 
 type NewRecord = Omit<TopicRecord, 'partition' | 'offset' | 'timestamp_ms'> & { partition?: number };
 
@@ -22,7 +23,7 @@ export function publication(topic: string): Change<Bodies['OutcomesBody']> {
     fields: (
       <>
         <Field label="Key" name="key" hint="Records with the same key keep their order." />
-        <TextField label="Value" name="value" rows={7} placeholder='{"order_id": 101}' />
+        <ValueFields />
         <TextField
           label="Headers"
           name="headers"
@@ -39,14 +40,34 @@ export function publication(topic: string): Change<Bodies['OutcomesBody']> {
         />
       </>
     ),
-    plan: (form) =>
-      plan(topic, {
-        key: form.exact('key') || undefined,
-        value: form.exact('value'),
+    plan(form) {
+      const key = form.exact('key') || undefined;
+      const isTombstone = form.isChecked('tombstone');
+      if (isTombstone && !key) throw new Error('a tombstone needs a key: enter the key that it deletes');
+      return plan(topic, {
+        key,
+        value: isTombstone ? null : form.exact('value'),
         headers: form.pairs('headers').map(([key, value]) => ({ key, value })),
         partition: form.number('partition'),
-      }),
+      });
+    },
   };
+}
+
+function ValueFields() {
+  const [isTombstone, setTombstone] = useState(false);
+  return (
+    <>
+      <TextField
+        label="Value"
+        name="value"
+        rows={7}
+        placeholder={isTombstone ? undefined : '{"order_id": 101}'}
+        disabled={isTombstone}
+      />
+      <CheckField label="Tombstone: the value is null" name="tombstone" onChange={setTombstone} />
+    </>
+  );
 }
 
 /** Publishes the key, value and headers of a record again, byte for byte. */
@@ -63,16 +84,16 @@ export function republication(topic: string, record: TopicRecord): Change<Bodies
 
 function plan(topic: string, record: NewRecord): Plan<Bodies['OutcomesBody']> {
   const value = valueOf(record);
-  const format = !value ? null : 'base64' in value ? 'bytes' : isJson(value.text) ? 'JSON' : 'text, not JSON';
   return {
     effect: (
       <>
         <p>All consumers and subscriptions of {topic} receive this record. It cannot be taken back.</p>
+        {!value && <p>In a compacted topic, a tombstone deletes the earlier records with its key.</p>}
         <Facts
           facts={{
-            Key: <Preview payload={keyOf(record)} absent="none" />,
-            Value: <Preview payload={value} absent="tombstone" />,
-            Size: value && `${bytes(bytesOf(value).length)} of ${format}`,
+            Key: <Preview payload={keyOf(record)} part="key" />,
+            Value: <Preview payload={value} part="value" />,
+            Size: value && `${bytes(bytesOf(value).length)} of ${formatOf(value)}`,
             Headers: oneLine(record.headers.map((header) => header.key).join(', ')),
             Partition: record.partition,
           }}
@@ -88,6 +109,12 @@ function plan(topic: string, record: NewRecord): Plan<Bodies['OutcomesBody']> {
     },
     destination: links.topic(topic),
   };
+}
+
+function formatOf(value: Payload): string {
+  const text = textOf(value);
+  if (text === null) return 'binary data';
+  return isJson(text) ? 'JSON' : 'text, not JSON';
 }
 
 /** `crypto.randomUUID` is missing on pages without TLS. */

@@ -2,12 +2,14 @@ import { useQuery } from '@tanstack/preact-query';
 import { type Cluster, partitionsQuery } from '../../api/cluster';
 import { useIsCurrent } from '../../api/current';
 import { historyQuery } from '../../api/history';
+import { isRetryable } from '../../api/problem';
+import { POLL_MS } from '../../api/queries';
 import { topicQuery } from '../../api/topics';
-import { bytes, duration, UNKNOWN } from '../../format/numbers';
+import { bytes, counted, duration, UNKNOWN } from '../../format/numbers';
+import { localLimits, SETTINGS_FRESH_MS, useTiering } from './tiering';
 
 /** Long enough for one finished step. An older rate is not shown as the present one. */
 const RATE_PERIOD_MS = 180_000;
-const POLICY_FRESH_MS = 300_000;
 
 /** The state of the worst partition of each topic. The partitions are read only if some have a problem. */
 export function useHealth(cluster: Cluster | undefined): (topic: string) => string {
@@ -34,19 +36,44 @@ export function useRate(): (topic: string) => number | null {
   return (topic) => (rates.has(topic) ? (rates.get(topic) ?? null) : absent);
 }
 
-/** The list of topics has no settings, so each row that is shown reads its own. */
+/** The list of topics has no settings, so each row that is shown reads its own. A request that has failed is repeated. */
+function useListedTopic(topic: string) {
+  return useQuery({
+    ...topicQuery(topic),
+    staleTime: SETTINGS_FRESH_MS,
+    refetchInterval: ({ state }) => (state.error && isRetryable(state.error) ? POLL_MS.cluster : false),
+  });
+}
+
 export function Policy({ topic }: { topic: string }) {
-  const config = useQuery({ ...topicQuery(topic), refetchInterval: false, staleTime: POLICY_FRESH_MS }).data
-    ?.config;
-  if (!config) return <>{UNKNOWN}</>;
+  const { data, isPending } = useListedTopic(topic);
+  if (isPending) return <span class="muted">loading…</span>;
+  if (!data) return <>{UNKNOWN}</>;
+  const { config } = data;
   const policy = config.cleanup_policy ?? 'delete';
   if (!policy.includes('delete')) return <>compact</>;
   const [ms, size] = [Number(config.retention_ms), Number(config.retention_bytes)];
   const limits = [ms > 0 && duration(ms), size > 0 && bytes(size)].filter(Boolean).join(' or ');
+  const local = localLimits(config);
   return (
     <>
       {policy.includes('compact') && 'compact, '}
       {limits ? `keep ${limits}` : 'keep all'}
+      {local && <div class="muted">{local} on disk</div>}
+    </>
+  );
+}
+
+export function Size({ topic, storedBytes }: { topic: string; storedBytes: number | null | undefined }) {
+  const { archivedOnly } = useTiering(useListedTopic(topic).data);
+  return (
+    <>
+      {bytes(storedBytes)}
+      {archivedOnly > 0 && (
+        <div class="muted" title={`${counted(archivedOnly, 'record')} only in the archive`}>
+          + archive
+        </div>
+      )}
     </>
   );
 }
