@@ -1,5 +1,16 @@
 //! Problems with their remedies.
 
+/// The codes of findings that cause many others, such as `archive-behind`.
+const CAUSES: [&str; 7] = [
+    "peer-refused",
+    "peer-not-trusted",
+    "link-broken",
+    "no-majority",
+    "node-down",
+    "disk-full",
+    "leaderless",
+];
+
 /// From the most severe to the least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
@@ -96,9 +107,45 @@ impl Findings {
         self.subject = None;
     }
 
-    /// Findings of one severity keep their order, in which causes come before their effects.
+    /// Within one severity, causes come before their effects: first `CAUSES`, then the rest in the order of their addition.
     pub(crate) fn sorted(mut self) -> Vec<Finding> {
-        self.all.sort_by_key(|finding| finding.severity);
+        self.all.sort_by_key(|finding| {
+            let rank = CAUSES.iter().position(|code| *code == finding.code);
+            (finding.severity, rank.unwrap_or(CAUSES.len()))
+        });
         self.all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn causes_come_before_their_effects() {
+        let mut findings = Findings::default();
+        for (severity, code) in [
+            (Severity::Warning, "tiering-stopped"),
+            (Severity::Critical, "archive-behind"),
+            (Severity::Critical, "peer-not-trusted"),
+            (Severity::Critical, "no-majority"),
+            (Severity::Critical, "node-down"),
+            (Severity::Critical, "leaderless"),
+            (Severity::Critical, "service-down"),
+        ] {
+            findings.add(severity, code, String::new());
+        }
+        let sorted = findings.sorted();
+        let codes: Vec<_> = sorted.iter().map(|finding| finding.code).collect();
+        let expected = [
+            "peer-not-trusted",
+            "no-majority",
+            "node-down",
+            "leaderless",
+            "archive-behind",
+            "service-down",
+            "tiering-stopped",
+        ];
+        assert_eq!(codes, expected);
     }
 }
