@@ -149,6 +149,12 @@ impl KafkaSetting {
         format!("{}{}", Self::PREFIX, self.name)
     }
 
+    /// The key that is present whenever the setting is set.
+    pub fn key(&self) -> String {
+        self.counterpart()
+            .map_or_else(|| self.stored_key(), str::to_owned)
+    }
+
     pub const fn counterpart(&self) -> Option<&'static str> {
         match self.effect {
             Key(key) => Some(key),

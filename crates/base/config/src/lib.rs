@@ -19,6 +19,8 @@ mod subscription_settings;
 mod subscription_values;
 mod topic_config;
 mod topic_profile;
+pub mod topic_spelling;
+pub mod units;
 
 pub use delivery_options::DeliveryOptions;
 pub use delivery_order::DeliveryOrder;

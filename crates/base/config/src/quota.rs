@@ -7,6 +7,8 @@ use flotilla_types::{Principal, PrincipalKind};
 
 use crate::limits::QUOTA_VALUE_MAX;
 
+use crate::units::{read_bytes, whole_number};
+
 /// Longer input is cut in error messages.
 const SHOWN_BYTES_MAX: usize = 100;
 
@@ -93,6 +95,24 @@ impl QuotaKind {
     /// Whether the unit is bytes, or bytes per second.
     pub const fn counts_bytes(self) -> bool {
         matches!(self, Self::WriteRate | Self::ReadRate | Self::StoredBytes)
+    }
+
+    /// Reads a limit. Bytes can have a unit.
+    pub fn read(self, text: &str) -> Option<u64> {
+        if self.counts_bytes() {
+            read_bytes(text)
+        } else {
+            whole_number(text)?.try_into().ok()
+        }
+    }
+
+    /// What [`Self::read`] accepts, for error messages.
+    pub const fn expected(self) -> &'static str {
+        if self.counts_bytes() {
+            "expected bytes such as 1000, 64KiB or 1MiB"
+        } else {
+            "expected a whole number from 1"
+        }
     }
 
     /// Whether each node enforces the whole limit, instead of the cluster.

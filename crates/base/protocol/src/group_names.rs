@@ -24,6 +24,15 @@ pub fn stored_id(name: &str) -> String {
     id
 }
 
+/// The stored id of a name that a person has given, which may be the stored id itself. The empty name stays empty.
+pub fn id_of(name: &str) -> String {
+    if name.is_empty() || GroupId::parse(name).is_ok() {
+        name.to_owned()
+    } else {
+        stored_id(name)
+    }
+}
+
 /// The name, if it cannot be read from its [`stored_id`]. The coordinator then stores it with the group.
 pub fn name_if_shortened(name: &str) -> Option<String> {
     (escape(name).len() > NAME_BYTES_MAX).then(|| name.to_owned())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_config::topic_spelling::SpellingError;
 use flotilla_config::{KafkaSetting, LocalRetention, TopicConfig, TopicConfigError};
 use flotilla_types::{ErrorCode, NameError};
 
@@ -43,6 +44,12 @@ pub fn integration_of(topic: &str) -> Option<&str> {
 
 impl From<TopicConfigError> for ApiError {
     fn from(error: TopicConfigError) -> Self {
+        Self::new(ErrorCode::ConfigInvalid, error.to_string())
+    }
+}
+
+impl From<SpellingError> for ApiError {
+    fn from(error: SpellingError) -> Self {
         Self::new(ErrorCode::ConfigInvalid, error.to_string())
     }
 }

@@ -1,10 +1,7 @@
-//! Notation of values in topics files and settings files: `${NAME}`, `~`, and whole numbers with an exponent.
+//! Notation of values in topics files and settings files: `${NAME}` and `~`.
 
 /// Returns the value of an environment variable.
 pub type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
-
-/// The largest integer below which every integer is exact as a floating-point number.
-const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
 /// Why a string cannot be expanded.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,23 +56,6 @@ pub fn expand_home(path: &str, variables: Variables<'_>) -> Result<String, Expan
         .filter(|home| !home.is_empty())
         .ok_or(ExpansionError::NoHome)?;
     Ok(format!("{}{behind}", home.trim_end_matches('/')))
-}
-
-/// Reads a whole number such as `604800000`. Also accepts `6.048e+08` and `604800000.0`, the notation of Helm and
-/// spreadsheets. `None` for any other string.
-pub fn whole_number(text: &str) -> Option<i64> {
-    let is_number =
-        |byte: u8| byte.is_ascii_digit() || matches!(byte, b'.' | b'e' | b'E' | b'+' | b'-');
-    match text.parse() {
-        Ok(number) => Some(number),
-        Err(_) if text.bytes().all(is_number) => text.parse().ok().and_then(whole),
-        Err(_) => None,
-    }
-}
-
-/// Converts a floating-point number to an integer if its value is whole.
-pub fn whole(number: f64) -> Option<i64> {
-    (number.fract() == 0.0 && number.abs() <= EXACT_MAX).then_some(number as i64)
 }
 
 /// The value of the expression between the braces. As in a shell, the default also replaces an empty variable.
@@ -180,18 +160,5 @@ mod tests {
         );
         let other = expand_home("~bob/data", &home).unwrap_err().to_string();
         assert!(other.starts_with("~bob is not supported"), "{other}");
-    }
-
-    #[test]
-    fn whole_numbers_may_have_an_exponent() {
-        for text in ["604800000", "6.048e+08", "6.048E8", "604800000.0"] {
-            assert_eq!(whole_number(text), Some(604_800_000), "{text}");
-        }
-        assert_eq!(whole_number("-1"), Some(-1));
-        for text in [
-            "", "1.5", "1e-3", "1e300", "inf", "NaN", "0x10", "1_000", "7d", "e",
-        ] {
-            assert_eq!(whole_number(text), None, "{text}");
-        }
     }
 }

@@ -1,9 +1,8 @@
 //! Parsers for values on the command line.
 
-use std::time::Duration;
-
 use flotilla_batch::Compression;
-use flotilla_client::internal::group_names::stored_id;
+use flotilla_client::internal::group_names::id_of;
+pub(crate) use flotilla_config::units::{parse_bytes, parse_duration};
 use flotilla_types::{GroupId, NameError, NodeId, PartitionIndex};
 
 /// `KEY=VALUE`.
@@ -25,10 +24,7 @@ impl Rate {
 
 /// The id of a group, or the name that Kafka's clients use for it.
 pub(crate) fn parse_group(text: &str) -> Result<GroupId, NameError> {
-    match GroupId::parse(text) {
-        Err(_) if !text.is_empty() => GroupId::parse(&stored_id(text)),
-        parsed => parsed,
-    }
+    GroupId::parse(&id_of(text))
 }
 
 pub(crate) fn parse_key_value(text: &str) -> Result<KeyValue, String> {
@@ -55,50 +51,6 @@ pub(crate) fn parse_node(text: &str) -> Result<NodeId, String> {
 pub(crate) fn parse_compression(text: &str) -> Result<Compression, String> {
     let names = Compression::ALL.map(Compression::as_str).join(", ");
     Compression::parse(text).ok_or_else(|| format!("expected one of {names}"))
-}
-
-/// Whole numbers with their units, the largest unit first, such as `250ms` or `1h30m`.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let expected = || "expected a time such as 250ms, 10s, 5m, 2h or 1d".to_owned();
-    let (mut rest, mut millis, mut previous_ms) = (text, 0_u64, u64::MAX);
-    loop {
-        let (count, after) = split_unit(rest);
-        let unit_end = after.find(|character: char| character.is_ascii_digit());
-        let (unit, next) = after.split_at(unit_end.unwrap_or(after.len()));
-        let unit_ms: u64 = match unit {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            _ => return Err(expected()),
-        };
-        let count: u64 = count.parse().map_err(|_| expected())?;
-        let part = count.checked_mul(unit_ms).filter(|_| unit_ms < previous_ms);
-        millis = part
-            .and_then(|part| millis.checked_add(part))
-            .ok_or_else(expected)?;
-        if next.is_empty() {
-            return Ok(Duration::from_millis(millis));
-        }
-        (rest, previous_ms) = (next, unit_ms);
-    }
-}
-
-/// A size in bytes, optionally with a binary unit: `100`, `64KiB`, `1MiB`.
-pub(crate) fn parse_bytes(text: &str) -> Result<usize, String> {
-    let expected = || "expected bytes such as 1000, 64KiB or 1MiB".to_owned();
-    let (count, unit) = split_unit(text);
-    let unit_bytes: usize = match unit {
-        "" | "B" => 1,
-        "K" | "KiB" => 1 << 10,
-        "M" | "MiB" => 1 << 20,
-        "G" | "GiB" => 1 << 30,
-        "T" | "TiB" => 1 << 40,
-        _ => return Err(expected()),
-    };
-    let count: usize = count.parse().map_err(|_| expected())?;
-    count.checked_mul(unit_bytes).ok_or_else(expected)
 }
 
 /// `500`, `500/s`, `0.5` or `10k/s`.
@@ -148,38 +100,9 @@ pub(crate) fn read_escape(escape: Option<char>) -> Result<u8, String> {
     }
 }
 
-fn split_unit(text: &str) -> (&str, &str) {
-    let unit_start = text.find(|character: char| !character.is_ascii_digit());
-    text.split_at(unit_start.unwrap_or(text.len()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn times_need_a_unit() {
-        assert_eq!(parse_duration("250ms"), Ok(Duration::from_millis(250)));
-        assert_eq!(parse_duration("2h"), Ok(Duration::from_secs(7_200)));
-        assert_eq!(parse_duration("1h30m"), Ok(Duration::from_secs(5_400)));
-        for wrong in ["1h30", "5m1h", "1m1m", "1h 30m"] {
-            assert!(parse_duration(wrong).is_err(), "{wrong}");
-        }
-        for wrong in ["", "10", "s", "-1s", "1.5s", "1w", "18446744073709551615d"] {
-            assert!(parse_duration(wrong).is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn sizes_may_have_a_binary_unit() {
-        assert_eq!(parse_bytes("100"), Ok(100));
-        assert_eq!(parse_bytes("64KiB"), Ok(65_536));
-        assert_eq!(parse_bytes("1M"), Ok(1_048_576));
-        assert_eq!(parse_bytes("2GiB"), Ok(2_147_483_648));
-        for wrong in ["", "KiB", "1GB", "99999999999999999M", "-1"] {
-            assert!(parse_bytes(wrong).is_err(), "{wrong}");
-        }
-    }
 
     #[test]
     fn rates_are_above_zero() {

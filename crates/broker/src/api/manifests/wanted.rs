@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_cdc_config::{Generation, Properties};
+use flotilla_config::topic_spelling::exact_settings;
 use flotilla_config::{
     LocalRetention, QuotaLimits, QuotaSubject, SubscriptionSettings, TopicConfig,
 };
@@ -100,6 +101,7 @@ impl Wanted {
 
 impl WantedTopic {
     fn read(mut spec: v1::TopicSpec) -> Result<Self, ApiError> {
+        spec.config = exact_settings(&spec.config)?;
         let mut local_retention = BTreeMap::new();
         for key in LocalRetention::KEYS {
             if let Some(value) = spec.config.remove(key) {

@@ -1,5 +1,6 @@
 //! The calls that change replication factors and choose replicas.
 
+use flotilla_config::topic_spelling::exact_settings;
 use flotilla_protocol::limits::TOPICS_PER_REQUEST_MAX;
 use flotilla_protocol::topics::parse_settings;
 use flotilla_protocol::{ApiError, v1};
@@ -165,7 +166,8 @@ impl Call for v1::CreateAssignedTopicRequest {
 impl LocalCall for v1::CreateAssignedTopicRequest {
     async fn handle(self, service: &ReplicaService, _: Origin) -> Result<Self::Response, ApiError> {
         let (node, name) = (&service.node, TopicName::parse(&self.name)?);
-        parse_settings(&self.config)?;
+        let config = exact_settings(&self.config)?;
+        parse_settings(&config)?;
         node.require_level(ReplicaCommand::LEVEL, "chosen replicas")
             .await?;
         node.catch_up().await?;
@@ -176,7 +178,7 @@ impl LocalCall for v1::CreateAssignedTopicRequest {
         let command = MetadataCommand::Replicas(ReplicaCommand::CreateTopic {
             name: name.clone(),
             replicas: ChosenReplicas::Nodes(partitions),
-            config: self.config.into_iter().collect(),
+            config: config.into_iter().collect(),
         });
         let topic = if self.dry_run {
             service.topics.rehearse(&command)?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_config::topic_spelling::{exact_key, exact_settings};
 use flotilla_config::{CleanupPolicy, LocalRetention};
 use flotilla_protocol::topics::{parse_settings, write_config};
 use flotilla_protocol::v1::topic_description::Result as Description;
@@ -46,6 +47,7 @@ impl TopicService {
         mut request: v1::CreateTopicRequest,
     ) -> Result<(MetadataCommand, TopicName), ApiError> {
         let name = TopicName::parse(&request.name)?;
+        request.config = exact_settings(&request.config)?;
         parse_settings(&request.config)?;
         check_tiering(&self.node, &name, &request.config).await?;
         self.node
@@ -100,6 +102,8 @@ impl TopicService {
         mut request: v1::AlterTopicRequest,
     ) -> Result<(MetadataCommand, TopicName), ApiError> {
         let name = TopicName::parse(&request.name)?;
+        request.set = exact_settings(&request.set)?;
+        request.reset = request.reset.iter().map(|key| exact_key(key)).collect();
         let policy = check_changes(&request.set, &request.reset)?;
         check_tiering(&self.node, &name, &request.set).await?;
         self.node

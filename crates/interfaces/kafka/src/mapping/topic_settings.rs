@@ -55,7 +55,7 @@ impl Changes {
             let setting = setting.ok_or_else(|| format!("{name} is not a setting of topics"))?;
             match operation {
                 Operation::Set(value) => changes.add(setting, value)?,
-                Operation::Reset => changes.reset.push(key_of(setting)),
+                Operation::Reset => changes.reset.push(setting.key()),
                 Operation::Append(added) => {
                     let list = format!("{},{added}", current_list(setting, current)?);
                     changes.add(setting, list.trim_matches(','))?;
@@ -74,7 +74,7 @@ impl Changes {
 
     /// Resets all other settings that Kafka's clients know.
     pub(crate) fn reset_others(&mut self) {
-        let all = KafkaSetting::ALL.iter().map(key_of);
+        let all = KafkaSetting::ALL.iter().map(KafkaSetting::key);
         self.reset = all.filter(|key| !self.set.contains_key(key)).collect();
     }
 
@@ -109,13 +109,6 @@ impl Changes {
     }
 }
 
-/// The key that is present whenever the setting is set.
-fn key_of(setting: &KafkaSetting) -> String {
-    setting
-        .counterpart()
-        .map_or_else(|| setting.stored_key(), str::to_owned)
-}
-
 fn current_list<'a>(setting: &KafkaSetting, current: &'a [Setting]) -> Result<&'a str, String> {
     let found = current
         .iter()
@@ -134,7 +127,7 @@ pub(crate) fn describe(topic: &TopicDescription, explicit_keys: &[String]) -> Ve
     let described = KafkaSetting::ALL.iter().filter_map(|setting| {
         let default = default_of(setting, topic.replication_factor);
         let own =
-            own_value(setting, &topic.config).filter(|_| explicit_keys.contains(&key_of(setting)));
+            own_value(setting, &topic.config).filter(|_| explicit_keys.contains(&setting.key()));
         Some(Setting {
             name: setting.name,
             source: own.map_or(Source::Default, |_| Source::Topic),

@@ -23,11 +23,21 @@ impl Position {
 #[derive(Debug, Default)]
 pub(super) struct Diagnostics {
     found: Vec<(Position, String)>,
+    warnings: Vec<(Position, String)>,
 }
 
 impl Diagnostics {
     pub(super) fn add(&mut self, position: Position, message: impl fmt::Display) {
         self.found.push((position, message.to_string()));
+    }
+
+    /// Notes something that does not make the file invalid.
+    pub(super) fn warn(&mut self, position: Position, message: String) {
+        self.warnings.push((position, message));
+    }
+
+    pub(super) fn take_warnings(&mut self) -> Vec<(Position, String)> {
+        std::mem::take(&mut self.warnings)
     }
 
     pub(super) fn is_empty(&self) -> bool {

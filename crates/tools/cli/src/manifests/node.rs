@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
 
+use flotilla_config::units::{whole, whole_number};
 use serde::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, SerializeSeq, Serializer};
 use serde_json::Number;
 use serde_saphyr::{Location, NonFiniteFloatPolicy, Spanned, UserMessageFormatter};
 
 use super::diagnostics::{Diagnostics, Position};
-use crate::notation::{whole, whole_number};
 
 /// Greater than the depth limit of schemas, and small enough for the stack.
 const DEPTH_MAX: usize = 64;

@@ -2,24 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_config::{LocalRetention, TopicConfig, TopicProfile};
+use flotilla_config::topic_spelling::{exact_key, exact_value, own_keys};
+use flotilla_config::{KafkaEffect, KafkaSetting, LocalRetention, TopicConfig, TopicProfile};
 
 use super::diagnostics::{Diagnostics, Position};
 use super::node::{Key, Node};
 use super::section::{Section, add_unknown, found};
-use crate::notation::whole_number;
-use crate::values::{parse_bytes, parse_duration};
 
 const PROFILE: &str = "profile";
 const CONFIG: &str = "config";
-/// Suffix of keys whose values can have a unit such as `MiB`.
-const BYTES: &str = "_bytes";
-/// Suffix of keys with a value in milliseconds. Without the suffix, the same key accepts durations such as `7d`.
-const MILLIS: &str = "_ms";
-/// The durations that can be unlimited.
-const RETENTIONS: [&str; 2] = ["retention", "local_retention"];
-/// An unlimited duration.
-const FOREVER: &str = "forever";
 
 /// Keys of the topic configuration with their values.
 #[derive(Clone, Debug, Default)]
@@ -45,17 +36,22 @@ impl Settings {
             .take(CONFIG, diagnostics)
             .and_then(|node| Section::open(node, CONFIG, diagnostics))
             .map_or_else(Vec::new, Section::into_entries);
-        let spellings = spellings();
-        let known = known.iter().copied().chain([PROFILE, CONFIG]);
+        let short_keys = own_keys().filter_map(|key| key.strip_suffix("_ms"));
+        let mut all_known: Vec<&str> = own_keys()
+            .chain(short_keys)
+            .chain([PROFILE, CONFIG])
+            .collect();
+        all_known.extend(known);
         let mut written = BTreeMap::<_, (String, Position)>::new();
         for (key, node) in config.into_iter().chain(section.into_entries()) {
-            let Some(spelling) = spellings.iter().find(|spelling| spelling.name == key.name) else {
-                let known = known.clone();
-                let spelled = spellings.iter().map(|spelling| spelling.name);
-                add_unknown(&key, known.chain(spelled), diagnostics);
+            let Some(own_key) = own_key(&key.name) else {
+                match KafkaSetting::named(&key.name) {
+                    Some(setting) => report_kafka_setting(setting, &key, diagnostics),
+                    None => add_unknown(&key, all_known.iter().copied(), diagnostics),
+                }
                 continue;
             };
-            if let Some((other, position)) = written.get(spelling.key) {
+            if let Some((other, position)) = written.get(own_key) {
                 let line = position.line;
                 let message = format!(
                     "{} and {other} in line {line} are the same setting: remove one",
@@ -64,9 +60,9 @@ impl Settings {
                 diagnostics.add(key.position, message);
                 continue;
             }
-            written.insert(spelling.key, (key.name.clone(), key.position));
-            if let Some(value) = spelling.read(&key, &node, diagnostics) {
-                values.insert(spelling.key, value);
+            written.insert(own_key, (key.name.clone(), key.position));
+            if let Some(value) = read_value(own_key, &key, &node, diagnostics) {
+                values.insert(own_key, value);
             }
         }
         Self { values }
@@ -102,80 +98,61 @@ impl Settings {
     }
 }
 
-/// One accepted name of a configuration key.
-struct Spelling {
-    name: &'static str,
-    key: &'static str,
+/// A file has only settings that `diff` can compare, so Kafka's names for tiered storage stand for Flotilla's own keys.
+fn own_key(name: &str) -> Option<&'static str> {
+    let key = match name {
+        "local.retention.bytes" | "local.retention.ms" => name.replace('.', "_"),
+        _ => exact_key(name),
+    };
+    own_keys().find(|own| *own == key)
 }
 
-/// All configuration keys. Keys in milliseconds are also accepted without their unit.
-fn spellings() -> Vec<Spelling> {
-    let keys = TopicConfig::KEYS.into_iter().chain(LocalRetention::KEYS);
-    let exact = keys.clone().map(|key| Spelling { name: key, key });
-    let durations = keys.filter_map(|key| {
-        let name = key.strip_suffix(MILLIS)?;
-        Some(Spelling { name, key })
-    });
-    exact.chain(durations).collect()
+/// For a setting of Kafka that Flotilla has no key for.
+fn report_kafka_setting(setting: &KafkaSetting, key: &Key, diagnostics: &mut Diagnostics) {
+    let name = setting.name;
+    let message = match setting.effect {
+        KafkaEffect::Nothing => {
+            return diagnostics.warn(key.position, format!("{name} has no effect in Flotilla"));
+        }
+        KafkaEffect::Tiers => format!("remove {name}: local_retention makes a topic tiered"),
+        KafkaEffect::ChecksBatches | KafkaEffect::Key(_) => {
+            format!("a topics file cannot have {name}: set it with `topic alter --config`")
+        }
+    };
+    diagnostics.add(key.position, message);
 }
 
-impl Spelling {
-    /// The value in the notation of the cluster, if it is valid.
-    fn read(&self, key: &Key, node: &Node, diagnostics: &mut Diagnostics) -> Option<String> {
-        let Some(written) = node.to_scalar() else {
-            let kind = node.kind();
-            diagnostics.add(
-                key.position,
-                format_args!("{} must be a single value, not {kind}", self.name),
-            );
+/// The value in the notation of the cluster, if it is valid.
+fn read_value(
+    own_key: &str,
+    key: &Key,
+    node: &Node,
+    diagnostics: &mut Diagnostics,
+) -> Option<String> {
+    let name = &key.name;
+    let Some(written) = node.to_scalar() else {
+        let message = format!("{name} must be a single value, not {}", node.kind());
+        diagnostics.add(key.position, message);
+        return None;
+    };
+    let value = match exact_value(name, &written) {
+        Ok(value) => value,
+        Err(expected) => {
+            let message = format!("{name} cannot be {}: {expected}", found(node));
+            diagnostics.add(node.position, message);
             return None;
-        };
-        let value = match self.to_exact(&written) {
-            Ok(value) => value,
-            Err(expected) => {
-                let (name, found) = (self.name, found(node));
-                diagnostics.add(
-                    node.position,
-                    format_args!("{name} cannot be {found}: {expected}"),
-                );
-                return None;
-            }
-        };
-        let checked = if LocalRetention::is_key(self.key) {
-            LocalRetention::parse_value(self.key, &value)
-        } else {
-            TopicConfig::default().set(self.key, &value).map(|()| value)
-        };
-        match checked {
-            Ok(value) => Some(value),
-            Err(error) => {
-                diagnostics.add(node.position, error);
-                None
-            }
         }
-    }
-
-    fn to_exact(&self, written: &str) -> Result<String, String> {
-        if self.name != self.key {
-            return match written {
-                FOREVER => Ok("-1".to_owned()),
-                time => match parse_duration(time) {
-                    Ok(time) => Ok(time.as_millis().to_string()),
-                    Err(expected) if RETENTIONS.contains(&self.name) => {
-                        Err(format!("{expected}, or {FOREVER}"))
-                    }
-                    Err(expected) => Err(expected),
-                },
-            };
-        }
-        let has_unit = written.ends_with(|last: char| last.is_ascii_alphabetic());
-        if self.key.ends_with(BYTES) && has_unit {
-            parse_bytes(written).map(|bytes| bytes.to_string())
-        } else {
-            Ok(match whole_number(written) {
-                Some(number) => number.to_string(),
-                None => written.to_owned(),
-            })
+    };
+    let checked = if LocalRetention::is_key(own_key) {
+        LocalRetention::parse_value(own_key, &value)
+    } else {
+        TopicConfig::default().set(own_key, &value).map(|()| value)
+    };
+    match checked {
+        Ok(value) => Some(value),
+        Err(error) => {
+            diagnostics.add(node.position, error);
+            None
         }
     }
 }
@@ -233,6 +210,20 @@ mod tests {
         assert_eq!(
             config("config: {deduplication_window: 1h}"),
             pairs([("deduplication_window_ms", "3600000")])
+        );
+    }
+
+    #[test]
+    fn kafkas_names_stand_for_own_keys() {
+        assert_eq!(
+            config(
+                "config: {retention.ms: 1d, cleanup.policy: compact, local.retention.ms: 5, segment.bytes: 9}"
+            ),
+            pairs([
+                ("cleanup_policy", "compact"),
+                ("local_retention_ms", "5"),
+                ("retention_ms", "86400000"),
+            ])
         );
     }
 
@@ -318,8 +309,12 @@ mod tests {
                 "f:1:15: invalid value \"1.5\" for retention_ms",
             ),
             (
-                "retention_ms: 7d",
-                "f:1:15: invalid value \"7d\" for retention_ms",
+                "retention_ms: 7w",
+                "f:1:15: retention_ms cannot be \"7w\": expected a time",
+            ),
+            (
+                "remote.storage.enable: true",
+                "f:1:1: remove remote.storage.enable: local_retention",
             ),
             (
                 "protected: [x]",

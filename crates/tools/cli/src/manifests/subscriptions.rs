@@ -13,12 +13,12 @@ use std::collections::BTreeMap;
 
 use flotilla_client::admin::SubscriptionSpec;
 use flotilla_client::{SubscriptionSettings, TopicName, WorkName};
+use flotilla_config::units::{UnitError, whole_number};
 
 use super::diagnostics::Diagnostics;
 use super::list::{self, Named};
 use super::node::{Key, Node, Value};
 use super::section::{Section, add_unknown, found};
-use crate::notation::whole_number;
 use crate::values::parse_duration;
 
 const NAME: &str = "name";
@@ -152,13 +152,13 @@ fn read_value(
 }
 
 /// One or more durations in milliseconds, separated by commas, or `off`.
-fn to_millis(written: &str) -> Result<String, String> {
+fn to_millis(written: &str) -> Result<String, UnitError> {
     if written == OFF {
         return Ok(OFF.to_owned());
     }
     let times = written.split(',').map(|time| {
         let time = parse_duration(time.trim())?;
-        Ok::<_, String>(time.as_millis().to_string())
+        Ok::<_, UnitError>(time.as_millis().to_string())
     });
     Ok(times.collect::<Result<Vec<_>, _>>()?.join(","))
 }

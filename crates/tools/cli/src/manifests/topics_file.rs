@@ -143,7 +143,10 @@ fn read_file(
         read_topic(section, &defaults, context, diagnostics)
     });
     let (connectors, warnings) = connectors.unzip();
-    let warnings = warnings.unwrap_or_default().into_iter();
+    for (position, warning) in warnings.unwrap_or_default() {
+        diagnostics.warn(position, warning.to_string());
+    }
+    let warnings = diagnostics.take_warnings().into_iter();
     let warnings = warnings.map(|(position, warning)| position.describe(context.name, warning));
     Some(TopicsFile {
         cluster: cluster.map(|(cluster, _)| cluster),

@@ -22,9 +22,6 @@ pub enum QuotaCommand {
     /// A quota is for one principal, such as key:shop or anonymous, or it is a default: `key:*`, `token:*`,
     /// `certificate:*` or `*`. Under a default, each principal has the whole quota for itself. Each limit comes from the most
     /// specific quota that has it. Principals that may alter access are not limited.
-    #[command(
-        after_help = "Example: flotilla quota set key:shop --write-bytes-per-second 10MiB --stored-bytes 50GiB"
-    )]
     Set(Box<SetArgs>),
     /// Remove a quota, or some of its limits
     Delete {

@@ -9,8 +9,6 @@ use flotilla_client::{Admin, ErrorCode, QuotaKind, QuotaLimits};
 use crate::Exit;
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::notation::whole_number;
-use crate::values::parse_bytes;
 
 pub(crate) use arguments::QuotaCommand;
 
@@ -57,11 +55,7 @@ pub(crate) async fn run(command: QuotaCommand, context: Context<'_>) -> Result<E
 
 /// Reads the value of one limit. Sizes can have a unit.
 pub(crate) fn parse_limit(kind: QuotaKind, text: &str) -> Result<QuotaLimits, String> {
-    let value = match whole_number(text).map(u64::try_from) {
-        Some(Ok(number)) => number,
-        _ if kind.counts_bytes() => parse_bytes(text)? as u64,
-        _ => return Err("expected a whole number from 1".to_owned()),
-    };
+    let value = kind.read(text).ok_or_else(|| kind.expected())?;
     let limits = QuotaLimits::default().with(kind, value);
     limits.map_err(|error| error.to_string())
 }

@@ -57,7 +57,8 @@ pub struct CreateArgs {
     /// Make the topic private: a schema is optional [default]
     #[arg(long)]
     pub(super) private: bool,
-    /// Configuration of the topic, such as retention_ms=3600000; can be repeated
+    /// Configuration of the topic, such as retention=7d or retention_bytes=10GiB. Kafka's names are accepted too. Can be
+    /// repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value)]
     pub(super) config: Vec<KeyValue>,
     /// Succeed without changes if the topic already exists

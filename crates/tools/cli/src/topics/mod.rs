@@ -11,7 +11,8 @@ use flotilla_client::admin::{ArchiveState, ReplicaGoal};
 use flotilla_client::{
     Admin, ClientError, ErrorCode, NewTopic, NodeId, TopicDescription, TopicName,
 };
-use flotilla_config::CleanupPolicy;
+use flotilla_config::topic_spelling::{exact_key, exact_settings};
+use flotilla_config::{CleanupPolicy, KafkaEffect, KafkaSetting};
 use futures::StreamExt;
 
 use crate::context::Context;
@@ -105,6 +106,7 @@ async fn create(
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
     let name = wanted.name.clone();
+    warn_of_idle_settings(&wanted.config, output);
     let needs_schema = new_topic::needs_schema(&wanted.config);
     let mut created = request_topic(wanted.clone(), replicas, admin, output).await;
     if let Err(error) = &created
@@ -244,10 +246,12 @@ async fn alter(
     let name = args.name;
     let configures = !args.config.is_empty() || !args.reset.is_empty();
     let mut altered = None;
-    let mut set = args.config.iter();
-    let sets_policy = set.any(|pair| pair.key == "cleanup_policy");
+    let set = settings(args.config)?;
+    let sets_policy = set.contains_key("cleanup_policy");
+    warn_of_idle_settings(&set, output);
     if configures {
-        let topic = admin.alter_topic(&name, pairs(args.config)?, args.reset);
+        let reset = args.reset.iter().map(|key| exact_key(key)).collect();
+        let topic = admin.alter_topic(&name, set, reset);
         altered = Some(
             topic
                 .await
@@ -357,6 +361,25 @@ async fn delete_records(
     } else {
         Exit::Partial
     })
+}
+
+/// The settings of `--config` in the form that nodes of all releases take.
+fn settings(given: Vec<KeyValue>) -> Result<BTreeMap<String, String>, CommandError> {
+    exact_settings(&pairs(given)?).map_err(|error| CommandError::usage(error.to_string()))
+}
+
+fn warn_of_idle_settings(settings: &BTreeMap<String, String>, output: &mut Output) {
+    for setting in settings
+        .keys()
+        .filter_map(|key| KafkaSetting::stored_as(key))
+    {
+        if setting.effect == KafkaEffect::Nothing {
+            output.note(format_args!(
+                "warning: {} has no effect in Flotilla",
+                setting.name
+            ));
+        }
+    }
 }
 
 /// Refuses duplicate keys.

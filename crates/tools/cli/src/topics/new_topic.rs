@@ -7,7 +7,7 @@ use flotilla_config::{TopicProfile, TopicProfileError, Visibility};
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 
 use super::arguments::CreateArgs;
-use super::pairs;
+use super::settings;
 use crate::error::CommandError;
 use crate::prompt::Prompt;
 
@@ -48,7 +48,7 @@ pub(super) async fn complete(
 
 fn new_topic(args: CreateArgs) -> Result<NewTopic, CommandError> {
     let visibility = visibility(&args);
-    let given = pairs(args.config)?;
+    let given = settings(args.config)?;
     if visibility.is_some() && given.contains_key(VISIBILITY) {
         let message = "--public and --private cannot be combined with --config visibility";
         return Err(CommandError::usage(message));

@@ -8,7 +8,7 @@ use flotilla_client::{
     NodeId, Offset, PartitionDescription, PartitionIndex, Timestamp, TopicDescription, TopicName,
     TopicPartition, TopicSummary,
 };
-use flotilla_config::LocalRetention;
+use flotilla_config::{LocalRetention, TopicConfig};
 use serde::Serialize;
 
 use crate::error::CommandError;
@@ -156,14 +156,23 @@ fn describe(
     output: &mut Output,
 ) -> Result<(), CommandError> {
     output.line(format_args!(
-        "topic {} (id {}): {} partitions, replication factor {}",
+        "topic {} (id {}): {} partition{}, replication factor {}",
         topic.name,
         topic.id,
         topic.partitions.len(),
+        if topic.partitions.len() == 1 { "" } else { "s" },
         topic.replication_factor
     ))?;
+    let defaults = TopicConfig::default().entries();
     for (key, value) in settings(topic) {
-        output.line(format_args!("  {key}={value}"))?;
+        // Only `describe`, which has the logs, also shows the defaults.
+        if logs.is_some()
+            || !defaults
+                .iter()
+                .any(|default| default.0 == key && default.1 == *value)
+        {
+            output.line(format_args!("  {key}={value}"))?;
+        }
     }
     let Some((logs, compactions, _)) = logs else {
         let mut table = Table::new(["PARTITION", "LEADER", "EPOCH", "REPLICAS"]);
