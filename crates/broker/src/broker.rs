@@ -229,6 +229,12 @@ impl Broker {
         move || node.is_standby()
     }
 
+    /// Tells whether the cluster was formed by a release with format level 3 or a later one.
+    pub fn new_defaults_test(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let node = Arc::clone(&self.node);
+        move || node.state().has_defaults_of_level_3()
+    }
+
     /// The number of partitions of the topic with scheduled messages. 0 until the first message is scheduled.
     pub fn watch_schedule(&self) -> watch::Receiver<u32> {
         let mut state = self.node.watch_state();

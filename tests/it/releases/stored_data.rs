@@ -9,6 +9,7 @@ use flotilla_client::{
 };
 use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
 use flotilla_harness::condition::until;
+use flotilla_harness::text::TextConnection;
 use serde_json::Value;
 
 use super::samples::{Sample, put_format_4, run};
@@ -181,6 +182,22 @@ async fn format_level_2_opens_whole() {
     let sample = Sample::level_2();
     let cluster = open_whole(&sample).await;
     assert_rule_denies(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn topics_of_the_text_protocol_still_expire_in_an_upgraded_cluster() {
+    let sample = Sample::level_2();
+    let cluster = sample.start().await;
+    let connection = TextConnection::open(&cluster.nodes()[0].text_address()).await;
+    let response = connection.unwrap().ask("PUB fresh 1\r\na").await;
+    assert_eq!(response.unwrap(), "OK 0");
+    let topic = cluster
+        .client()
+        .await
+        .admin()
+        .describe_topic(&name("fresh"))
+        .await;
+    assert_eq!(topic.unwrap().config["retention_ms"], "604800000");
 }
 
 /// Goal: a backup of 0.1.0 restores the keys and values that its cluster has.

@@ -34,6 +34,7 @@ async fn an_order_is_published_and_fetched_as_in_the_example() {
         .await
         .unwrap();
     assert_eq!(topic.partitions.len(), 1);
+    assert_eq!(topic.config["retention_ms"], "-1");
     for number in 0..3 {
         let mut consumer = open(&cluster, number).await;
         consumer.writer.write("FETCH orders 0\r\n").await.unwrap();

@@ -34,6 +34,7 @@ pub struct TextCaller {
 /// Authenticates the caller again for each command, because a token can expire.
 pub struct ClientBackend {
     callers: Callers,
+    keeps_records: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl TextCaller {
@@ -44,8 +45,12 @@ impl TextCaller {
 }
 
 impl ClientBackend {
-    pub fn new(callers: Callers) -> Self {
-        Self { callers }
+    /// `keeps_records` tells whether the topics that `PUB` creates keep their records forever.
+    pub fn new(callers: Callers, keeps_records: Box<dyn Fn() -> bool + Send + Sync>) -> Self {
+        Self {
+            callers,
+            keeps_records,
+        }
     }
 
     async fn enter(
@@ -122,7 +127,10 @@ impl TextBackend for ClientBackend {
         topic: &TopicName,
     ) -> Result<(), ClientError> {
         let (caller, _) = self.enter(caller).await?;
-        let topic = NewTopic::new(topic.clone()).partitions(1);
+        let mut topic = NewTopic::new(topic.clone()).partitions(1);
+        if (self.keeps_records)() {
+            topic = topic.config("retention_ms", "-1");
+        }
         caller.client.admin().create_topic(topic).await?;
         Ok(())
     }

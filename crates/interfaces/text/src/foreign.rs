@@ -49,9 +49,7 @@ impl Foreign {
             Self::Http2 => {
                 format!("received HTTP/2 on the port of the text protocol: gRPC is available{grpc}")
             }
-            Self::Kafka => format!(
-                "received the Kafka protocol, which is not supported: gRPC is available{grpc}"
-            ),
+            Self::Kafka => "received the Kafka protocol on the port of the text protocol: use the port in listen.kafka, usually 9092".to_owned(),
             Self::Tls => format!(
                 "received TLS on the port of the text protocol, which does not use TLS on this node: connect \
                  without TLS; HTTP is available{http}, gRPC{grpc}"

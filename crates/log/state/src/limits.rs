@@ -16,7 +16,7 @@ pub const QUOTAS_MAX: usize = 10_000;
 pub const KEY_ID_BYTES_MAX: usize = 64;
 /// Default replication factor. If the cluster has fewer nodes, the default is the number of nodes.
 pub const REPLICATION_FACTOR_DEFAULT: u32 = 3;
-/// Maximum number of replicas that are placed on one node. An idle replica uses memory but no CPU time. All
+/// Maximum number of replicas that are placed on one node. An idle replica uses memory and a little CPU time. All
 /// replicas are opened when the node starts. Below format level 3, it is 4,000.
 pub const NODE_REPLICAS_MAX: u32 = 10_000;
 

@@ -24,6 +24,9 @@ const PRODUCER_ID_MAX: u64 = ProducerId::OWNED - 1;
 
 /// Up to this format level, all clusters count their topics and producers from the same number.
 const LAST_LEVEL_WITH_COMMON_IDS: FormatLevel = FormatLevel::new(1);
+/// From this format level on, the state says which release has formed the cluster. The level of the cluster does not, because
+/// it stays low until all founding nodes have appeared.
+const FIRST_FOUNDER_LEVEL: FormatLevel = FormatLevel::new(3);
 
 pub(super) type Effect = Result<(MetadataOutcome, Option<MetadataChange>), MetadataRejection>;
 
@@ -36,9 +39,14 @@ impl MetadataState {
                 addresses,
                 duty_if_new,
                 format_level,
-            } => self
-                .refuse_old_release(*id, *format_level)
-                .and_then(|()| self.register_node(*id, lineage, addresses, *duty_if_new)),
+            } => self.refuse_old_release(*id, *format_level).and_then(|()| {
+                let is_founder = self.nodes.is_empty() && self.founding.is_some();
+                let registered = self.register_node(*id, lineage, addresses, *duty_if_new)?;
+                if is_founder && *format_level >= FIRST_FOUNDER_LEVEL {
+                    self.founder_level = Some(*format_level);
+                }
+                Ok(registered)
+            }),
             MetadataCommand::CreateTopic {
                 name,
                 partitions,

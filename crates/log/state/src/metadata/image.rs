@@ -80,6 +80,9 @@ struct StateImage {
     /// `None` if it is empty. From format level 3 on.
     #[n(24)]
     archive_info: Option<ArchiveInfo>,
+    /// Only selects defaults. Earlier releases skip it.
+    #[n(25)]
+    founder_level: Option<u32>,
 }
 
 #[derive(Encode, Decode)]
@@ -187,6 +190,7 @@ impl MetadataState {
             access: AccessImage::unless_untouched(self),
             format_level: Some(self.format_level.get()).filter(|level| *level > 0),
             founding: self.founding.map(FoundingId::get),
+            founder_level: self.founder_level.map(FormatLevel::get),
             first_founding: self.first_founding.map(FoundingId::get),
             restore: self.restore.as_deref().cloned(),
             archive_info: Some(self.archive_info().clone())
@@ -209,6 +213,7 @@ impl MetadataState {
             next_producer: ProducerId::new(image.next_producer),
             format_level: FormatLevel::new(image.format_level.unwrap_or_default()),
             founding: image.founding.map(FoundingId::new),
+            founder_level: image.founder_level.map(FormatLevel::new),
             first_founding: image.first_founding.map(FoundingId::new),
             restore: image.restore.map(Arc::new),
             archive_info: image.archive_info.unwrap_or_default().into(),

@@ -37,6 +37,8 @@ pub struct MetadataState {
     pub(super) format_level: FormatLevel,
     /// Set before the first node registers. A cluster of an earlier release gets it with format level 1.
     pub(super) founding: Option<FoundingId>,
+    /// The format level that the first node supported when it registered. `None` if that was below 3.
+    pub(super) founder_level: Option<FormatLevel>,
     pub(super) access_version: u64,
     /// Shared, because the whole state is copied for readers.
     pub(super) access_rules: Arc<AccessRules>,
@@ -76,6 +78,7 @@ impl MetadataState {
             staged: Staged::default(),
             format_level: FormatLevel::default(),
             founding: None,
+            founder_level: None,
             access_version: 0,
             access_rules: Arc::default(),
             access_keys: Arc::default(),
@@ -115,6 +118,12 @@ impl MetadataState {
     /// The format level that every node supports. Commands and messages up to this level may be used.
     pub fn format_level(&self) -> FormatLevel {
         self.format_level
+    }
+
+    /// Whether a release with format level 3 or a later one has formed this cluster. Older clusters keep some defaults of
+    /// their releases.
+    pub fn has_defaults_of_level_3(&self) -> bool {
+        self.founder_level.is_some()
     }
 
     /// Distinguishes this cluster from others with the same name. `None` if it is not set yet.

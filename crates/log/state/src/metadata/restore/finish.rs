@@ -190,6 +190,7 @@ fn add_access(
 /// Continues the cluster of the backup like the survivors of a lost majority: everything after the backup may be lost.
 fn succeed(state: &mut MetadataState, saved: &MetadataState, plan: &RestorePlan, number: u32) {
     state.group_settings = saved.group_settings.clone();
+    state.founder_level = saved.founder_level;
     // The empty cluster may have written to another archive.
     let mut info = ArchiveInfo::default();
     let promotion = plan.source.and_then(|source| source.promotion);
