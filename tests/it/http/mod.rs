@@ -11,4 +11,5 @@ mod publish;
 mod read;
 mod schemas;
 mod search;
+mod spellings;
 mod subscriptions;

@@ -177,7 +177,30 @@ fn proto_files_keep_the_released_definitions() {
 async fn openapi_document_keeps_the_released_definitions() {
     let cluster = Cluster::start(1).await;
     let document = get(&cluster.nodes()[0].http_address(), "/openapi.json").await;
-    let mut current = listings::openapi(&document.unwrap().json());
+    let mut text = document.unwrap().text();
+    // These schemas had names with which no client for Go compiled. Their titles have the released names.
+    let schemas = serde_json::from_str::<Value>(&text).unwrap()["components"]["schemas"].take();
+    for (name, schema) in schemas.as_object().unwrap() {
+        if let Some(title) = schema["title"].as_str() {
+            text = text
+                .replace(&format!("\"{name}\":{{"), &format!("\"{title}\":{{"))
+                .replace(
+                    &format!("/schemas/{name}\""),
+                    &format!("/schemas/{title}\""),
+                );
+        }
+    }
+    let mut current = listings::openapi(&serde_json::from_str(&text).unwrap());
+    // Groups and transactional ids no longer have a pattern, so every released one is still accepted.
+    let patterns = current
+        .iter()
+        .filter_map(|line| line.strip_suffix("maxLength = 249"));
+    let patterns = patterns
+        .filter(|line| line.contains("parameters[group]") || line.contains("parameters[id]"));
+    let patterns: Listing = patterns
+        .map(|line| format!("{line}pattern = \"^[A-Za-z0-9._-]+$\""))
+        .collect();
+    current.extend(patterns);
     // The pattern of an instance id has gained a colon, so it still accepts every released id.
     let narrower = |line: &String| line.replace("^[A-Za-z0-9._:-]+$", "^[A-Za-z0-9._-]+$");
     current.extend(current.iter().map(narrower).collect::<Listing>());

@@ -4,13 +4,17 @@
 
 mod comments;
 mod duplicates;
+mod escapes;
 mod layout;
+mod location;
 mod readable;
 mod tokens;
 mod tree;
 
 pub use comments::{with_cause, without_comments};
 pub use duplicates::{DuplicateKey, StrictError, find_duplicate, parse_strict};
+pub use escapes::unescaped;
 pub use layout::{compact, lay_out, without_spaces};
+pub use location::path_of;
 pub use readable::check_readable;
 pub use tree::{Node, NodeKind, quoted, unquoted};

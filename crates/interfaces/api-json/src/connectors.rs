@@ -13,6 +13,7 @@ use crate::verifications::VerificationBody;
 
 /// A connector with its configuration and its state.
 #[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Connector, title = "ConnectorBody")]
 pub struct ConnectorBody {
     name: String,
     /// `unassigned`, `starting`, `copying`, `streaming`, `paused`, `failing` or `stopped`.

@@ -11,6 +11,7 @@ use utoipa::ToSchema;
 
 /// A message that is published later.
 #[derive(Debug, Serialize, ToSchema)]
+#[schema(as = ScheduledMessage, title = "ScheduledBody")]
 pub struct ScheduledBody {
     /// Identifies the scheduled message, to cancel it.
     scheduled_id: String,

@@ -19,6 +19,7 @@ pub struct ServiceBody {
 }
 
 #[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Instance, title = "InstanceBody")]
 struct InstanceBody {
     id: String,
     version: String,

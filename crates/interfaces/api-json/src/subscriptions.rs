@@ -15,6 +15,7 @@ use crate::RequestOutcomeBody;
 
 /// A subscription with its configuration and its state.
 #[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Subscription, title = "SubscriptionBody")]
 pub struct SubscriptionBody {
     name: String,
     topic: String,

@@ -7,6 +7,7 @@ use utoipa::ToSchema;
 
 /// A comparison of the tables of a connector with their topics.
 #[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Verification, title = "VerificationBody")]
 pub struct VerificationBody {
     id: String,
     /// `running`, `equal`, `repaired`, `incomplete`, `different`, `failed` or `refused`.

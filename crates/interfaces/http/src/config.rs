@@ -20,6 +20,7 @@ pub struct HttpConfig {
     /// The key that `/metrics` requires, if any.
     pub metrics_key: Option<ApiKeyHash>,
     pub console: ConsoleConfig,
+    pub has_tls: bool,
     /// Maximum size of a request body in bytes. Larger requests are refused with 413.
     pub body_bytes_max: usize,
     /// Maximum size of the bodies of all requests in progress, in bytes. Further requests are refused with 503.

@@ -10,7 +10,7 @@ use crate::extract;
 use crate::problem::Problem;
 use crate::routes::records::fetch::FetchQuery;
 use crate::routes::records::positions::Positions;
-use crate::routes::records::publish;
+use crate::routes::records::publication;
 use crate::routes::records::publish_many::{read_record, split_array, split_lines};
 use crate::routes::records::record::{NewRecord, RecordBody};
 
@@ -44,8 +44,8 @@ pub fn read_headers(fields: &[(&[u8], &[u8])], payload: Bytes) -> Result<Publica
                 .map_err(|error| error.to_string())?;
         }
     }
-    let read = publish::read_publication(topic(), &headers, payload);
-    read.map(|(_, publication)| publication).map_err(to_json)
+    let read = publication::read_publication(topic(), &headers, payload);
+    read.map(|read| read.publication).map_err(to_json)
 }
 
 /// Parses the query of `GET /v1/topics/{topic}/records`.

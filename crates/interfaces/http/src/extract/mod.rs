@@ -6,6 +6,7 @@ mod due;
 mod from_object;
 mod page;
 mod quotas;
+mod settings;
 mod values;
 
 use std::sync::Arc;
@@ -29,6 +30,7 @@ pub(crate) use self::due::{NoDelay, read_call_id, read_due};
 pub(crate) use self::from_object::FromObject;
 pub(crate) use self::page::PageQuery;
 pub(crate) use self::quotas::{UncountedCaller, admit};
+pub(crate) use self::settings::SettingsBody;
 pub(crate) use self::values::{read_number, read_time, topic_name, work_name};
 
 /// The default `Content-Type` of curl. It is treated as missing.
@@ -201,10 +203,18 @@ pub(crate) fn read_object<T: DeserializeOwned>(what: &str, text: &[u8]) -> Resul
         return Err(Problem::invalid(format!("{what}: expected a JSON object")));
     }
     let parsed = serde_json::from_slice(text);
-    parsed.map_err(|error| {
-        let reason = flotilla_json::with_cause(text, &error);
-        Problem::invalid(format!("{what}: {reason}"))
-    })
+    parsed.map_err(|error| invalid_json(what, text, &error))
+}
+
+fn invalid_json(what: &str, text: &[u8], error: &serde_json::Error) -> Problem {
+    let mut detail = format!("{what}: {}", flotilla_json::with_cause(text, error));
+    if error.is_data() {
+        let path = flotilla_json::path_of(text, error);
+        if !path.is_empty() {
+            detail.push_str(&format!(", in {path}"));
+        }
+    }
+    Problem::invalid(detail)
 }
 
 /// Whether the media type of the body is JSON or missing.

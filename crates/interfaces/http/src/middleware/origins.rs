@@ -13,6 +13,8 @@ use axum::response::{IntoResponse, Response};
 use crate::problem::{Problem, ProblemCode};
 
 const ALL: &str = "*";
+/// The end of an origin that stands for all ports of its host.
+const ANY_PORT: &str = ":*";
 const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, POST, PUT, PATCH, DELETE");
 /// The response headers that a page can read.
 const EXPOSED: HeaderValue = HeaderValue::from_static(
@@ -33,7 +35,7 @@ impl AllowedOrigins {
         Self(Vec::new())
     }
 
-    /// Reads origins in the format of browsers, separated by commas, or `*` for all.
+    /// Reads origins in the format of browsers, separated by commas, or `*` for all. The port of an origin can be `*`.
     pub fn parse(text: &str) -> Option<Self> {
         if text.trim() == ALL {
             return Some(Self(vec![ALL.to_owned()]));
@@ -52,12 +54,23 @@ impl AllowedOrigins {
         if self.is_all() {
             return Some(HeaderValue::from_static(ALL));
         }
-        let is_listed = |listed: &String| listed.as_bytes() == origin.as_bytes();
+        let is_listed = |listed: &String| matches_origin(listed, origin.as_bytes());
         self.0.iter().any(is_listed).then(|| origin.clone())
     }
 
     fn is_all(&self) -> bool {
         self.0.iter().any(|origin| origin == ALL)
+    }
+}
+
+fn matches_origin(listed: &str, origin: &[u8]) -> bool {
+    let Some(host) = listed.strip_suffix(ANY_PORT) else {
+        return listed.as_bytes() == origin;
+    };
+    match origin.strip_prefix(host.as_bytes()) {
+        Some([]) => true,
+        Some([b':', port @ ..]) => port.iter().all(u8::is_ascii_digit),
+        _ => false,
     }
 }
 
@@ -73,8 +86,11 @@ fn parse_origin(text: &str) -> Option<String> {
     let host_and_port = host_and_port
         .strip_suffix(usual_port)
         .unwrap_or(host_and_port);
-    let is_host = !host_and_port.is_empty()
-        && host_and_port
+    let host = host_and_port
+        .strip_suffix(ANY_PORT)
+        .unwrap_or(host_and_port);
+    let is_host = !host.is_empty()
+        && host
             .bytes()
             .all(|byte| byte.is_ascii_graphic() && !b"/?#@*,".contains(&byte));
     let is_scheme = !scheme.is_empty()
@@ -160,6 +176,24 @@ fn is_own(request: &Request, origin: &HeaderValue) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn any_port_is_only_that_of_the_same_host() {
+        let allowed = AllowedOrigins::parse("http://localhost:*").unwrap();
+        let allows = |origin| {
+            allowed
+                .header_for(&HeaderValue::from_static(origin))
+                .is_some()
+        };
+        assert!(allows("http://localhost") && allows("http://localhost:3000"));
+        for other in [
+            "http://localhost.example",
+            "http://localhost:1.example",
+            "https://localhost",
+        ] {
+            assert!(!allows(other), "{other}");
+        }
+    }
 
     #[test]
     fn origins_are_normalized_and_validated() {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::http::StatusCode;
 use flotilla_api_json::GroupLine;
+use flotilla_client::internal::group_names::id_of;
 use flotilla_client::{GroupId, Offset, PartitionIndex, PartitionLag, PartitionName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -131,7 +132,7 @@ pub(crate) async fn list(
     operation_id = "describe_group",
     path = "/v1/groups/{group}",
     tag = "groups",
-    params(("group" = String, Path, description = "Id of the consumer group", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    params(("group" = String, Path, description = "Id of the consumer group", max_length = 249)),
     responses(
         (status = 200, description = "The group", body = GroupBody),
     ),
@@ -165,7 +166,7 @@ pub(crate) async fn describe(
     operation_id = "set_group_offsets",
     path = "/v1/groups/{group}/offsets",
     tag = "groups",
-    params(("group" = String, Path, description = "Id of the consumer group", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    params(("group" = String, Path, description = "Id of the consumer group", max_length = 249)),
     request_body = OffsetsBody,
     responses(
         (status = 204, description = "The offsets are set"),
@@ -202,7 +203,7 @@ pub(crate) async fn set_offsets(
     operation_id = "delete_group",
     path = "/v1/groups/{group}",
     tag = "groups",
-    params(("group" = String, Path, description = "Id of the consumer group", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    params(("group" = String, Path, description = "Id of the consumer group", max_length = 249)),
     responses(
         (status = 204, description = "The group is deleted"),
         (status = "default", description = "Error. The group is not deleted, unless `definite` is false"),
@@ -235,8 +236,8 @@ pub(super) fn read_offsets(
     Ok(offsets)
 }
 
-fn group_id(text: &str) -> Result<GroupId, Problem> {
-    GroupId::parse(text).map_err(Problem::of_name)
+pub(super) fn group_id(text: &str) -> Result<GroupId, Problem> {
+    GroupId::parse(&id_of(text)).map_err(Problem::of_name)
 }
 
 #[cfg(test)]

@@ -2,11 +2,15 @@
 //!
 //! The doc comments of handlers, queries and bodies become the descriptions in `/openapi.json`, and the names of the bodies
 //! become the names of its schemas. Bodies that the command line also prints are in `flotilla_api_json`.
+//!
+//! OpenAPI Generator writes a Go function `NewX` for each schema `X`. So if there is a body `NewX`, the body `X` needs another
+//! name. Its `title` keeps the name of the class that openapi-python-client generates.
 
 mod access;
 mod archive;
 mod cluster;
 mod connectors;
+mod document;
 mod groups;
 mod health;
 mod history;
@@ -24,20 +28,17 @@ mod trace;
 mod transactions;
 mod verifications;
 
-use std::future::ready;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
-use axum::http::header;
 use axum::middleware::{from_fn, from_fn_with_state};
-use axum::response::IntoResponse;
 use axum::routing::get;
-use utoipa::openapi::{Content, Ref, RefOr, Response};
-use utoipa::{OpenApi, ToSchema};
+use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use self::document::ServedDocument;
 use self::health::{health, livez, readyz};
 use self::metrics::metrics;
 use self::records::{fetch, publish, publish_many, search, tail};
@@ -60,8 +61,6 @@ pub use self::metrics::MetricsText;
             Errors are problem details (RFC 9457) with a `code` that never changes its meaning.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
-    // Relative to the document, so that it is right under the path of a proxy.
-    servers((url = ".")),
     components(schemas(ProblemBody)),
     tags(
         (name = "records", description = "Publish and read"),
@@ -84,12 +83,8 @@ struct Document;
 
 /// All routes, with their middleware.
 pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: MetricsText) -> Router {
-    let (routes, mut document) = api().split_for_parts();
-    describe_errors(&mut document);
-    document.info.version = env!("CARGO_PKG_VERSION").to_owned();
-    let document = document.to_json();
-    let document = document.expect("invariant: the document can be written as JSON");
-    let document: Arc<str> = document.into();
+    let (routes, description) = api().split_for_parts();
+    let document = Arc::new(ServedDocument::new(description, state.config.has_tls));
     let origins = Arc::new(state.config.allowed_origins.clone());
     let hosts = Arc::new(state.config.allowed_hosts.clone());
     let node_routes = Router::new()
@@ -102,7 +97,7 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
         .with_state((text, state.config.metrics_key))
         .merge(node_routes)
         .merge(console::routes(&state.config.console))
-        .route("/openapi.json", get(move || ready(openapi(&document))))
+        .route("/openapi.json", get(document::serve).with_state(document))
         .merge(routes.with_state(state.clone()))
         .fallback(route_not_found)
         .method_not_allowed_fallback(method_not_allowed)
@@ -112,28 +107,6 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
         .layer(from_fn_with_state(origins, check_origin))
         .layer(from_fn_with_state(hosts, check_host))
         .layer(from_fn(meters::count))
-}
-
-/// Every operation can fail with problem details. A route declares a `default` response only to say more about that.
-fn describe_errors(document: &mut utoipa::openapi::OpenApi) {
-    for path in document.paths.paths.values_mut() {
-        let operations = [
-            &mut path.get,
-            &mut path.put,
-            &mut path.post,
-            &mut path.delete,
-            &mut path.patch,
-        ];
-        for operation in operations.into_iter().flatten() {
-            let response = operation.responses.responses.entry("default".to_owned());
-            if let RefOr::T(response) = response.or_insert_with(|| Response::new("Error").into()) {
-                let body = Content::new(Some(Ref::from_schema_name(ProblemBody::name())));
-                response
-                    .content
-                    .insert("application/problem+json".to_owned(), body.into());
-            }
-        }
-    }
 }
 
 /// The routes that require authentication, with their documentation.
@@ -218,11 +191,4 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(services::messages::send))
         .routes(routes!(services::messages::call))
         .routes(routes!(services::messages::graph))
-}
-
-fn openapi(document: &str) -> impl IntoResponse + use<> {
-    (
-        [(header::CONTENT_TYPE, "application/json")],
-        document.to_string(),
-    )
 }

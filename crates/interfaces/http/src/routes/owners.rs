@@ -22,6 +22,7 @@ pub(crate) struct NewOwnerBody {
 }
 
 #[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Owner, title = "OwnerBody")]
 pub(crate) struct OwnerBody {
     /// A principal, or `administrators`.
     owner: String,

@@ -1,7 +1,5 @@
 //! `/v1/quotas` and `/v1/quota-usage`: limits on what one principal can use.
 
-use std::collections::BTreeMap;
-
 use axum::Json;
 use axum::http::StatusCode;
 use flotilla_api_json::{QuotaBody, QuotaUsageBody, QuotasBody};
@@ -10,15 +8,17 @@ use flotilla_client::{ErrorCode, QuotaError, QuotaKind, QuotaLimits};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
-use crate::extract::{InBody, InPath, InQuery, UncountedCaller};
+use crate::extract::{InBody, InPath, InQuery, SettingsBody, UncountedCaller};
 use crate::problem::Problem;
 
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct QuotaChangeBody {
     /// The limits to set, by key: `write_bytes_per_second`, `read_bytes_per_second`, `requests_per_second`, `connections`,
-    /// `partitions` and `stored_bytes`. `null` removes a limit. Other limits stay.
-    limits: BTreeMap<String, Option<u64>>,
+    /// `partitions` and `stored_bytes`. `null` removes a limit. Other limits stay. Bytes can also be a string with a unit, such
+    /// as `"10MiB"`.
+    #[schema(value_type = std::collections::BTreeMap<String, Option<u64>>)]
+    limits: SettingsBody,
     /// Accept limits for an API key that does not exist, and for an administrator.
     #[serde(default)]
     force: bool,
@@ -68,8 +68,7 @@ pub(crate) async fn change(
     InPath(principal): InPath<String>,
     InBody(body): InBody<QuotaChangeBody>,
 ) -> Result<Json<QuotaBody>, Problem> {
-    let update = read_update(principal, &body.limits);
-    let update = update.map_err(|error| Problem::invalid(error.to_string()))?;
+    let update = read_update(principal, body.limits)?;
     let options = QuotaOptions::default().force(body.force);
     let quotas = caller
         .client
@@ -133,17 +132,19 @@ pub(crate) async fn usage(
     Ok(Json(QuotaUsageBody::from(&usage)))
 }
 
-fn read_update(
-    principal: String,
-    limits: &BTreeMap<String, Option<u64>>,
-) -> Result<QuotaUpdate, QuotaError> {
+fn read_update(principal: String, limits: SettingsBody) -> Result<QuotaUpdate, Problem> {
+    let invalid = |error: QuotaError| Problem::invalid(error.to_string());
+    let limits = limits.read()?;
     let mut update = QuotaUpdate::new(principal, QuotaLimits::default(), Vec::new());
-    for (key, value) in limits {
-        let kind = QuotaKind::parse(key)?;
-        match value {
-            Some(value) => update.set = update.set.with(kind, *value)?,
-            None => update.unset.push(kind),
-        }
+    for (key, text) in limits.set {
+        let kind = QuotaKind::parse(&key).map_err(invalid)?;
+        let value = kind.read(&text).ok_or_else(|| {
+            Problem::invalid(format!("invalid value for {kind}: {}", kind.expected()))
+        })?;
+        update.set = update.set.with(kind, value).map_err(invalid)?;
+    }
+    for key in limits.reset {
+        update.unset.push(QuotaKind::parse(&key).map_err(invalid)?);
     }
     Ok(update)
 }

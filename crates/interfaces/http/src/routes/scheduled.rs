@@ -11,7 +11,9 @@ use flotilla_client::ScheduledFilter;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::records::publish::{Payload, read_payload, read_publication};
+use super::records::publication::{IDEMPOTENCY_KEY, ReadPublication, read_publication};
+use super::records::publish::{Payload, read_payload};
+use super::records::warnings::warning_headers;
 use crate::extract::{Caller, InBodyIfAny, InPath, InQuery, read_call_id, read_due, topic_name};
 use crate::problem::{Problem, ProblemCode};
 use crate::state::HttpState;
@@ -27,6 +29,9 @@ pub(crate) struct NewScheduledBody {
     scheduled: ScheduledBody,
     /// If true, a message with this message id was already scheduled, and `scheduled_id` is that of the first one.
     duplicate: bool,
+    /// As for `/publish/{topic}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warnings: Option<Vec<String>>,
 }
 
 #[derive(Debug, Deserialize, IntoParams)]
@@ -142,6 +147,11 @@ pub(crate) struct NoQuery {}
             "Partition. By default it is selected by the key, or else by the message id, or else by the node"),
         ("Flotilla-Header-*" = Option<String>, Header, description =
             "Header of the record. Its name is the part after `Flotilla-Header-`"),
+        ("Flotilla-Encoding" = Option<String>, Header, description =
+            "With `percent`, the key, the message id and the values of `Flotilla-Header-*` are percent-encoded UTF-8. \
+             Use it for text outside of ASCII"),
+        ("Flotilla-Content-Type" = Option<String>, Header, description =
+            "Media type of the record, for clients that cannot set `Content-Type`"),
     ),
     request_body(content = Payload, content_type = "application/octet-stream", description =
         "The payload. Any media type is accepted"),
@@ -156,16 +166,20 @@ pub(crate) async fn schedule(
     InPath(topic): InPath<String>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<NewScheduledBody>, Problem> {
+) -> Result<(HeaderMap, Json<NewScheduledBody>), Problem> {
     let topic = topic_name(&topic)?;
     let body = read_payload(&state, &caller, &topic, &headers, body).await?;
-    let (id, publication) = read_publication(topic, &headers, body.bytes)?;
+    let ReadPublication {
+        id,
+        publication,
+        warnings,
+    } = read_publication(topic, &headers, body.bytes)?;
     let outcome = caller
         .client
         .schedule(publication, read_due(&headers)?, read_call_id(&headers)?)
         .await?;
     let scheduled = outcome.scheduled;
-    if outcome.has_other_value && headers.contains_key("idempotency-key") {
+    if outcome.has_other_value && headers.contains_key(IDEMPOTENCY_KEY) {
         let detail = format!(
             "the scheduled message {} has the same key and another body; nothing is stored: use a new key for a new \
              body, or cancel that message first",
@@ -173,11 +187,14 @@ pub(crate) async fn schedule(
         );
         return Err(Problem::new(ProblemCode::IdempotencyKeyReused, detail));
     }
-    Ok(Json(NewScheduledBody {
+    let headers = warning_headers(warnings.iter().flatten());
+    let body = NewScheduledBody {
         id,
         scheduled: ScheduledBody::from(&scheduled.message),
         duplicate: scheduled.duplicate,
-    }))
+        warnings,
+    };
+    Ok((headers, Json(body)))
 }
 
 /// List scheduled messages.

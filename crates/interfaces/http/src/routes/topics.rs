@@ -10,7 +10,7 @@ use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::extract::{Caller, InBody, InPath, InQuery, PageQuery, topic_name};
+use crate::extract::{Caller, InBody, InPath, InQuery, PageQuery, SettingsBody, topic_name};
 use crate::problem::Problem;
 
 /// Topics, sorted by name.
@@ -49,13 +49,16 @@ pub(crate) struct NewTopicBody {
     /// allowed to alter the cluster.
     #[serde(default)]
     replicas: Option<Vec<Vec<u64>>>,
-    /// Topic configuration. Missing keys have their defaults.
+    /// Topic configuration. Missing keys have their defaults. Keys can have Kafka's names, and values can be numbers or have
+    /// units, as in `"retention.ms": "7d"`.
     #[serde(default)]
-    config: BTreeMap<String, String>,
+    #[schema(value_type = BTreeMap<String, String>)]
+    config: SettingsBody,
 }
 
 /// A topic with its configuration and partitions.
 #[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Topic, title = "TopicBody")]
 pub(crate) struct TopicBody {
     name: String,
     #[schema(minimum = 1)]
@@ -86,7 +89,8 @@ pub(crate) struct PartitionBody {
 pub(crate) struct TopicChangeBody {
     /// Configuration keys with their new values. null resets a key to its default.
     #[serde(default)]
-    config: BTreeMap<String, Option<String>>,
+    #[schema(value_type = BTreeMap<String, Option<String>>)]
+    config: SettingsBody,
     /// New number of partitions, which can only increase. Records with the same key can then go to another partition
     /// than before.
     #[serde(default)]
@@ -167,7 +171,7 @@ pub(crate) async fn create(
     let topic = NewTopic {
         partitions: body.partitions,
         replication_factor: body.replication_factor,
-        config: body.config,
+        config: body.config.read()?.set,
         ..NewTopic::new(name)
     };
     let admin = caller.client.admin();
@@ -229,14 +233,8 @@ pub(crate) async fn change(
 ) -> Result<Json<TopicBody>, Problem> {
     let topic = topic_name(&topic)?;
     let admin = caller.client.admin();
-    let changes_config = !body.config.is_empty();
-    let (mut set, mut reset) = (BTreeMap::new(), Vec::new());
-    for (key, value) in body.config {
-        match value {
-            Some(value) => drop(set.insert(key, value)),
-            None => reset.push(key),
-        }
-    }
+    let config = body.config.read()?;
+    let changes_config = !config.set.is_empty() || !config.reset.is_empty();
     let mut described = admin.describe_topic(&topic).await?;
     let count = described.partitions.len();
     // This is checked first, so that a refused request changes nothing.
@@ -249,7 +247,7 @@ pub(crate) async fn change(
         return Err(Problem::invalid(detail));
     }
     if changes_config {
-        described = admin.alter_topic(&topic, set, reset).await?;
+        described = admin.alter_topic(&topic, config.set, config.reset).await?;
     }
     if let Some(partitions) = body.partitions
         && partitions as usize != count

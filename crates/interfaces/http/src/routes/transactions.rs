@@ -4,15 +4,16 @@ use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use flotilla_api_json::{TransactionBody, TransactionLine};
-use flotilla_client::{GroupId, GroupOffsets, Transaction};
+use flotilla_client::internal::group_names::id_of;
+use flotilla_client::{GroupOffsets, Transaction};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::groups::{OFFSETS_MAX, OffsetBody, read_offsets};
+use super::groups::{OFFSETS_MAX, OffsetBody, group_id, read_offsets};
 use super::records::publish::PublishedBody;
 use super::records::publish_many::RECORDS_MAX;
 use super::records::record::NewRecord;
-use super::records::seconds_warning::SecondsWarning;
+use super::records::warnings::SecondsWarning;
 use crate::extract::{
     AtMost, Caller, FromObject, InPath, InQuery, NoDelay, PageQuery, read_json, read_object,
 };
@@ -61,7 +62,7 @@ pub(crate) struct TransactionsBody {
     operation_id = "commit_transaction",
     path = "/v1/transactions/{id}/commit",
     tag = "transactions",
-    params(("id" = String, Path, description = "Transactional id", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    params(("id" = String, Path, description = "Transactional id", max_length = 249)),
     request_body = CommitBody,
     responses(
         (status = 200, description = "The transaction is committed", body = CommittedBody),
@@ -84,11 +85,11 @@ pub(crate) async fn commit(
     // Its memory is accounted for until the response.
     let text = read_json(request, &state).await?;
     let body: CommitBody = read_object("body", &text.bytes)?;
-    let mut transaction = Transaction::new(id);
+    let mut transaction = Transaction::new(id_of(&id));
     transaction.offsets = match (body.group, body.offsets) {
         (None, None) => None,
         (Some(group), Some(AtMost(offsets))) => {
-            let group = GroupId::parse(&group).map_err(Problem::of_name)?;
+            let group = group_id(&group)?;
             Some(GroupOffsets::new(&group, read_offsets(offsets)?))
         }
         _ => return Err(Problem::invalid("group and offsets require each other")),
@@ -147,7 +148,7 @@ pub(crate) async fn list(
     operation_id = "describe_transaction",
     path = "/v1/transactions/{id}",
     tag = "transactions",
-    params(("id" = String, Path, description = "Transactional id", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    params(("id" = String, Path, description = "Transactional id", max_length = 249)),
     responses(
         (status = 200, description = "The transaction", body = TransactionBody),
     ),
@@ -156,7 +157,11 @@ pub(crate) async fn describe(
     Caller(caller): Caller,
     InPath(id): InPath<String>,
 ) -> Result<Json<TransactionBody>, Problem> {
-    let described = caller.client.admin().describe_transaction(&id).await?;
+    let described = caller
+        .client
+        .admin()
+        .describe_transaction(&id_of(&id))
+        .await?;
     Ok(Json(TransactionBody::from(&described)))
 }
 
@@ -166,7 +171,7 @@ pub(crate) async fn describe(
     operation_id = "abort_transaction",
     path = "/v1/transactions/{id}/abort",
     tag = "transactions",
-    params(("id" = String, Path, description = "Transactional id", max_length = 249, pattern = "^[A-Za-z0-9._-]+$")),
+    params(("id" = String, Path, description = "Transactional id", max_length = 249)),
     responses(
         (status = 204, description = "The transaction is aborted"),
         (status = "default", description = "Error. The transaction is not aborted, unless `definite` is false"),
@@ -176,6 +181,6 @@ pub(crate) async fn abort(
     Caller(caller): Caller,
     InPath(id): InPath<String>,
 ) -> Result<StatusCode, Problem> {
-    caller.client.admin().abort_transaction(&id).await?;
+    caller.client.admin().abort_transaction(&id_of(&id)).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -171,6 +171,7 @@ pub(crate) const CONFIG: HttpConfig = HttpConfig {
         has_authentication: false,
         oidc: None,
     },
+    has_tls: false,
     body_bytes_max: 1_000,
     bodies_bytes_max: 100_000,
     body_limit: Duration::from_secs(10),

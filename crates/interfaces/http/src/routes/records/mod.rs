@@ -6,13 +6,14 @@ pub(crate) mod fetch;
 mod json_payload;
 mod memory;
 pub(crate) mod positions;
+pub(crate) mod publication;
 pub(crate) mod publish;
 pub(crate) mod publish_many;
 mod reachable;
 pub(crate) mod record;
 pub(super) mod search;
-pub(crate) mod seconds_warning;
 pub(super) mod tail;
+pub(crate) mod warnings;
 
 use flotilla_client::Client;
 

@@ -3,41 +3,24 @@
 use axum::Json;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
+use axum::http::{HeaderMap, header};
 use axum::response::Response;
-use flotilla_client::{
-    ErrorCode, FetchOptions, MESSAGE_ID_HEADER, OffsetSpec, PartitionIndex, ProducerRecord,
-    Publication, Published, TopicName,
-};
+use flotilla_client::{ErrorCode, FetchOptions, OffsetSpec, Publication, Published, TopicName};
 use flotilla_ingress::{CallerClient, Rate};
 use flotilla_types::limits::RECORD_BYTES_DEFAULT;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::conditional;
-use super::record::new_message_id;
+use super::publication::{IDEMPOTENCY_KEY, ReadPublication, read_publication};
+use super::warnings::warning_headers;
 use crate::body::{ReadBody, declared_length};
-use crate::extract::{ConditionalCaller, InPath, NoDelay, admit, read_number, topic_name};
+use crate::extract::{ConditionalCaller, InPath, NoDelay, admit, topic_name};
 use crate::problem::{Problem, ProblemCode};
 use crate::state::HttpState;
 
 /// Payloads up to this size are read without requesting the size limit of the topic.
 const SMALL_BYTES_MAX: usize = 64 << 10;
-
-const X_KB_MESSAGE_ID: HeaderName = HeaderName::from_static("x-kb-messageid");
-const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
-const KEY: HeaderName = HeaderName::from_static("flotilla-key");
-const PARTITION: HeaderName = HeaderName::from_static("flotilla-partition");
-/// Prefix of request headers that become record headers. The rest of the name is the key.
-const RECORD_HEADER: &str = "flotilla-header-";
-/// Prefix of the attributes of a CloudEvent in the binary mode. They become record headers with the same name.
-const EVENT_ATTRIBUTE: &str = "ce-";
-/// Request headers that become record headers with the same name.
-const KEPT: [HeaderName; 3] = [
-    header::CONTENT_TYPE,
-    HeaderName::from_static("traceparent"),
-    HeaderName::from_static("tracestate"),
-];
 
 /// The payload of a record, byte for byte.
 #[derive(ToSchema)]
@@ -57,6 +40,9 @@ pub(crate) struct PublishedBody {
     offset: u64,
     /// If true, a record with this message id was already stored, and the response contains its position.
     duplicate: bool,
+    /// What was stored although it is probably a mistake, such as a key that is not UTF-8. Missing if there is nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warnings: Option<Vec<String>>,
 }
 
 impl PublishedBody {
@@ -67,6 +53,7 @@ impl PublishedBody {
             partition: published.partition.get(),
             offset: published.offset.get(),
             duplicate: published.duplicate,
+            warnings: None,
         }
     }
 }
@@ -98,6 +85,11 @@ impl PublishedBody {
             "Store only if the partition ends at this offset. Otherwise the request fails with 412"),
         ("Flotilla-Header-*" = Option<String>, Header, description =
             "Header of the record. Its name is the part after `Flotilla-Header-`"),
+        ("Flotilla-Encoding" = Option<String>, Header, description =
+            "With `percent`, the key, the message id and the values of `Flotilla-Header-*` are percent-encoded UTF-8. \
+             Use it for text outside of ASCII"),
+        ("Flotilla-Content-Type" = Option<String>, Header, description =
+            "Media type of the record, for clients that cannot set `Content-Type`"),
     ),
     request_body(content = Payload, content_type = "application/octet-stream", description =
         "The payload. Any media type is accepted"),
@@ -117,7 +109,11 @@ pub(crate) async fn publish(
     let topic = topic_name(&topic)?;
     let expected = conditional::expected_end(&headers)?;
     let body = read_payload(&state, &caller, &topic, &headers, body).await?;
-    let (id, publication) = read_publication(topic.clone(), &headers, body.bytes.clone())?;
+    let ReadPublication {
+        id,
+        publication,
+        warnings,
+    } = read_publication(topic.clone(), &headers, body.bytes.clone())?;
     admit(&state, &caller, Rate::Write, payload_bytes(&publication)).await?;
     let published = match expected {
         Some(expected) => conditional::append(&caller, expected, vec![publication]).await?[0],
@@ -127,7 +123,12 @@ pub(crate) async fn publish(
         refuse_other_body(&caller, &topic, &published, &body.bytes).await?;
     }
     let end = expected.map(|expected| expected.advance(1));
-    let response = Json(PublishedBody::new(id, &topic, published));
+    let headers = warning_headers(warnings.iter().flatten());
+    let body = PublishedBody {
+        warnings,
+        ..PublishedBody::new(id, &topic, published)
+    };
+    let response = (headers, Json(body));
     Ok(conditional::tagged(response, end))
 }
 
@@ -171,36 +172,6 @@ async fn refuse_other_body(
     }
 }
 
-/// Creates a publication from the headers and the payload of a request. Also returns the message id.
-pub(crate) fn read_publication(
-    topic: TopicName,
-    headers: &HeaderMap,
-    payload: Bytes,
-) -> Result<(String, Publication), Problem> {
-    let mut record = ProducerRecord::new(topic, payload);
-    record.partition = partition(headers)?;
-    let key = headers.get(KEY);
-    record.key = key.map(|key| Bytes::copy_from_slice(key.as_bytes()));
-    let given = message_id(headers)?;
-    let id = given.clone().unwrap_or_else(new_message_id);
-    record = record.header(MESSAGE_ID_HEADER, id.clone().into_bytes());
-    for (name, value) in headers {
-        let is_attribute = name.as_str().starts_with(EVENT_ATTRIBUTE);
-        if is_attribute && headers.get_all(name).iter().any(|other| other != value) {
-            let detail =
-                format!("{name} is given with different values: an attribute of an event has one");
-            return Err(Problem::invalid(detail));
-        }
-        let kept = (is_attribute || KEPT.contains(name)).then_some(name.as_str());
-        if let Some(name) = kept.or_else(|| name.as_str().strip_prefix(RECORD_HEADER)) {
-            record = record.header(name, value.as_bytes().to_vec());
-        }
-    }
-    let mut publication = Publication::new(record);
-    publication.message_id = given;
-    Ok((id, publication))
-}
-
 /// Reads the payload. The size limit of the topic is requested only for payloads that can be large. The partition
 /// leader refuses others that exceed the limit.
 pub(crate) async fn read_payload(
@@ -230,42 +201,4 @@ async fn record_bytes_max(caller: &CallerClient, topic: &TopicName) -> Result<us
         .get("max_record_bytes")
         .and_then(|text| text.parse().ok());
     Ok(max.unwrap_or(RECORD_BYTES_DEFAULT))
-}
-
-fn partition(headers: &HeaderMap) -> Result<Option<PartitionIndex>, Problem> {
-    let Some(value) = headers.get(PARTITION) else {
-        return Ok(None);
-    };
-    let number = value.to_str().ok().and_then(read_number);
-    let number = number.ok_or_else(|| {
-        Problem::invalid("Flotilla-Partition must be the number of a partition, from 0")
-    })?;
-    Ok(Some(PartitionIndex::new(number)))
-}
-
-/// The given message id. If both headers are given, they must be equal.
-fn message_id(headers: &HeaderMap) -> Result<Option<String>, Problem> {
-    let read = |name: &HeaderName| match headers.get(name) {
-        None => Ok(None),
-        Some(value) => read_message_id(name, value).map(Some),
-    };
-    match (read(&X_KB_MESSAGE_ID)?, read(&IDEMPOTENCY_KEY)?) {
-        (Some(one), Some(other)) if one != other => Err(Problem::invalid(
-            "X-KB-MessageID and Idempotency-Key differ: send one of them",
-        )),
-        (one, other) => Ok(one.or(other)),
-    }
-}
-
-/// Reads a message id. An `Idempotency-Key` can be in quotation marks (RFC 9651, section 3.3.3).
-fn read_message_id(name: &HeaderName, value: &HeaderValue) -> Result<String, Problem> {
-    let text = std::str::from_utf8(value.as_bytes()).unwrap_or_default();
-    let unquoted = text
-        .strip_prefix('"')
-        .and_then(|text| text.strip_suffix('"'));
-    let id = unquoted.unwrap_or(text);
-    flotilla_types::MessageId::check(id).map_err(|error| {
-        Problem::of_code(ErrorCode::InvalidArgument, format!("{name}: {error}"))
-    })?;
-    Ok(id.to_owned())
 }

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 use super::conditional;
 use super::publish::PublishedBody;
 use super::record::NewRecord;
-use super::seconds_warning::SecondsWarning;
+use super::warnings::SecondsWarning;
 use crate::extract::{
     AtMost, ConditionalCaller, InPath, NoDelay, admit, media_type, read_object, topic_name,
 };

@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::json_payload::payload_of;
-use super::seconds_warning::SECONDS;
+use super::warnings::SECONDS;
 use crate::extract::{AtMost, FromObject, read_time, topic_name};
 use crate::problem::Problem;
 

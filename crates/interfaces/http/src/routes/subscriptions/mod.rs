@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::extract::{
-    Caller, InBody, InBodyIfAny, InPath, InQuery, PageQuery, read_time, topic_name, work_name,
+    Caller, InBody, InBodyIfAny, InPath, InQuery, PageQuery, SettingsBody, read_time, topic_name,
+    work_name,
 };
 use crate::problem::Problem;
 
@@ -39,9 +40,11 @@ pub(crate) struct NewSubscriptionBody {
     topic: String,
     /// URL that receives the messages, by POST.
     endpoint: String,
-    /// Subscription configuration. Missing keys have their defaults.
+    /// Subscription configuration. Missing keys have their defaults. Values can be numbers or have units, as in
+    /// `"backoff_max_ms": "5m"`.
     #[serde(default)]
-    config: BTreeMap<String, String>,
+    #[schema(value_type = BTreeMap<String, String>)]
+    config: SettingsBody,
     /// The first message: `latest` (the default) is the next message of the topic, and `earliest` the oldest one. A
     /// time in the format of RFC 3339, or in milliseconds since 1970, is the first message from then on.
     #[serde(default)]
@@ -53,7 +56,8 @@ pub(crate) struct NewSubscriptionBody {
 #[serde(deny_unknown_fields)]
 pub(crate) struct SubscriptionChangeBody {
     /// Configuration keys with their new values. null resets a key to its default.
-    config: BTreeMap<String, Option<String>>,
+    #[schema(value_type = BTreeMap<String, Option<String>>)]
+    config: SettingsBody,
 }
 
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -110,7 +114,7 @@ impl ResultBody {
 impl NewSubscriptionBody {
     fn read(self) -> Result<NewSubscription, Problem> {
         let name = work_name(&self.name)?;
-        let mut config = self.config;
+        let mut config = self.config.read()?.set;
         if config
             .insert("endpoint".to_owned(), self.endpoint)
             .is_some()
@@ -233,16 +237,10 @@ pub(crate) async fn change(
     InBody(body): InBody<SubscriptionChangeBody>,
 ) -> Result<Json<SubscriptionBody>, Problem> {
     let name = work_name(&name)?;
-    let (mut set, mut reset) = (BTreeMap::new(), Vec::new());
-    for (key, value) in body.config {
-        match value {
-            Some(value) => drop(set.insert(key, value)),
-            None => reset.push(key),
-        }
-    }
+    let config = body.config.read()?;
     let admin = caller.client.admin();
     let mut changed = admin
-        .alter_subscription_with_details(&name, set, reset)
+        .alter_subscription_with_details(&name, config.set, config.reset)
         .await?;
     // The response to a change has no state.
     if let Ok(described) = admin.describe_subscription_with_details(&name).await {

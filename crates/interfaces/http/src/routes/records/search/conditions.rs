@@ -4,11 +4,11 @@ use bytes::Bytes;
 use flotilla_client::ConsumerRecord;
 use flotilla_compute::{Share, is_abandoned};
 use flotilla_filter::{Facts, Filter};
-use memchr::memmem::Finder;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::SearchQuery;
+use super::text::SearchedText;
 use crate::problem::Problem;
 use crate::routes::records::all_partitions::record_bytes;
 use crate::routes::records::record::RecordBody;
@@ -19,7 +19,7 @@ const FIELD_BYTES_MAX: usize = 16 << 10;
 /// A record must meet all of them.
 pub(super) struct Conditions {
     key: Option<String>,
-    text: Option<Finder<'static>>,
+    text: Option<SearchedText>,
     filter: Option<Filter>,
 }
 
@@ -43,19 +43,16 @@ impl Conditions {
         };
         Ok(Self {
             key: query.key.clone(),
-            text: query
-                .text
-                .as_ref()
-                .map(|text| Finder::new(text).into_owned()),
+            text: query.text.as_deref().map(SearchedText::new),
             filter: filter.map_err(|error| Problem::invalid(format!("filter: {error}")))?,
         })
     }
 
     pub(super) fn select(&self, record: &ConsumerRecord) -> Result<bool, Problem> {
-        let has_text = |text: &Finder<'_>| {
+        let has_text = |text: &SearchedText| {
             let headers = record.headers.iter().map(|header| &header.value);
             let fields = [&record.key, &record.value].into_iter().chain(headers);
-            fields.flatten().any(|field| text.find(field).is_some())
+            fields.flatten().any(|field| text.is_in(field))
         };
         let passes = |filter: &Filter| {
             let facts = Facts {

@@ -7,6 +7,7 @@ mod conditions;
 mod merge;
 mod scan;
 mod selector;
+mod text;
 
 use axum::Json;
 use axum::extract::State;
@@ -48,7 +49,8 @@ pub(crate) struct SearchQuery {
     next: Option<String>,
     /// Only records with this key.
     key: Option<String>,
-    /// Only records with this text in their key, their value or the value of a header. Case matters.
+    /// Only records with this text in their key, their value or the value of a header, also if JSON has escaped it. Case
+    /// matters.
     text: Option<String>,
     /// Only records for which this CEL expression is true, as in the filter of a subscription.
     filter: Option<String>,

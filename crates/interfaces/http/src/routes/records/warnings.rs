@@ -1,5 +1,6 @@
-//! The `Warning` header for timestamps that look like seconds. The records are stored unchanged.
+//! The `Warning` header, for records that are stored unchanged although they are probably a mistake.
 
+use std::fmt::Display;
 use std::ops::Range;
 
 use axum::http::{HeaderMap, HeaderValue, header};
@@ -7,9 +8,12 @@ use flotilla_client::Timestamp;
 
 /// The years 2001 to 2286 in seconds since 1970.
 pub(super) const SECONDS: Range<i64> = 1_000_000_000..10_000_000_000;
-const WARNING: &str = "299 - \"a timestamp looks like seconds, but is read as milliseconds, which is a time in 1970\"";
+/// Proxies refuse responses with large headers.
+const HEADERS_MAX: usize = 4;
+const WARNING: &str =
+    "a timestamp looks like seconds, but is read as milliseconds, which is a time in 1970";
 
-/// Whether any record of a request has such a timestamp.
+/// Whether any record of a request has a timestamp that looks like seconds.
 #[derive(Debug, Default)]
 pub(crate) struct SecondsWarning {
     is_due: bool,
@@ -21,12 +25,20 @@ impl SecondsWarning {
     }
 
     pub(crate) fn into_headers(self) -> HeaderMap {
-        let mut headers = HeaderMap::new();
-        if self.is_due {
-            headers.insert(header::WARNING, HeaderValue::from_static(WARNING));
-        }
-        headers
+        warning_headers(self.is_due.then_some(WARNING))
     }
+}
+
+/// The texts must have no quotation marks.
+pub(crate) fn warning_headers(texts: impl IntoIterator<Item = impl Display>) -> HeaderMap {
+    let headers = texts.into_iter().take(HEADERS_MAX).map(|text| {
+        let value = HeaderValue::try_from(format!("299 - \"{text}\""));
+        (
+            header::WARNING,
+            value.expect("invariant: a warning is printable"),
+        )
+    });
+    headers.collect()
 }
 
 #[cfg(test)]
