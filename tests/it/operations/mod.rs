@@ -10,5 +10,6 @@ mod monitoring;
 mod real_files;
 mod spans;
 mod standby;
+mod terminal;
 mod trace;
 mod trace_sources;

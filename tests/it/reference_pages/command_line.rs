@@ -28,13 +28,28 @@ pub(super) fn page() -> String {
         is_client.then(|| command.section("Exit codes:"))
     });
     let exit_codes = exit_codes.expect("`flotilla topic` is a command");
-    let mut page = format!("{INTRODUCTION}\n| Command | Purpose |\n|---|---|\n");
-    for command in &program.below {
-        let (name, purpose) = (command.name(), command.purpose.lines().next());
-        let (anchor, purpose) = (name.replace(' ', "-"), purpose.unwrap_or_default());
-        page.push_str(&format!("| [`{name}`](#{anchor}) | {purpose} |\n"));
+    let mut page = format!(
+        "{INTRODUCTION}
+| Command | Purpose |
+|---|---|
+"
+    );
+    for (title, lines) in program.sections.iter().filter(|(title, _)| is_group(title)) {
+        page.push_str(&format!(
+            "| **{}** | |
+",
+            title.trim_end_matches(':')
+        ));
+        for line in lines.lines() {
+            let (name, purpose) = line.trim().split_once(' ').unwrap();
+            page.push_str(&format!(
+                "| [`flotilla {name}`](#flotilla-{name}) | {} |
+",
+                purpose.trim()
+            ));
+        }
     }
-    let global = program.section("Global options:");
+    let global = without_help_flag(program.section("Global options:"));
     page.push_str("\n## Global options\n\nEvery client command accepts these options:\n\n");
     page.push_str(&block(global));
     page.push_str("\n## Exit codes\n\nThe client commands end with one of these codes:\n\n");
@@ -53,9 +68,10 @@ impl Command {
         let (purpose, rest) = help.split_once("Usage: ").expect("help names the usage");
         let (usage, rest) = rest.split_once("\n\n").unwrap_or((rest, ""));
         let sections = sections(rest);
-        let commands = sections.iter().find(|(title, _)| title == "Commands:");
-        let names = commands.map(|(_, lines)| subcommands(lines));
-        let below = names.into_iter().flatten().map(|name| {
+        let lists = sections
+            .iter()
+            .filter(|(title, _)| title == "Commands:" || (words.is_empty() && is_group(title)));
+        let below = lists.flat_map(|(_, lines)| subcommands(lines)).map(|name| {
             let mut words = words.clone();
             words.push(name.to_owned());
             Self::read(words)
@@ -103,6 +119,11 @@ impl Command {
             command.write(common_exit_codes, page);
         }
     }
+}
+
+/// Whether this section of the first help lists commands.
+fn is_group(title: &str) -> bool {
+    !["Global options:", "Examples:"].contains(&title)
 }
 
 /// The parts of a help text that begin with a title at the start of a line.

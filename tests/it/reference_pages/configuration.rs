@@ -27,7 +27,7 @@ data_dir = \"/var/lib/flotilla\"
 host = \"10.0.0.1\"
 ```
 
-A number of bytes can have a unit, as in `512MiB`. Every setting can also be given as `--set NAME=VALUE`. `flotilla server --check-config` checks the settings, and
+Bytes and milliseconds can have a unit, as in `512MiB` and `30s`. Every setting can also be given as `--set NAME=VALUE`. `flotilla server --check-config` checks the settings, and
 `flotilla server --print-config` prints all of them with their current values.
 
 ## config.json and config.yaml

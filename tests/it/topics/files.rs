@@ -469,7 +469,7 @@ async fn kbroker_commands_work_unchanged() {
         .unwrap();
     let script = String::from_utf8(completions.stdout).unwrap();
     assert!(
-        script.contains("kavak") && script.contains("redrive"),
+        script.contains("kavak") && !script.contains("flotilla"),
         "{script}"
     );
 }

@@ -12,6 +12,7 @@ use crate::certificates::{self, CertificateCommand};
 use crate::cluster::{self, ClusterCommand};
 use crate::connectors::{self, ConnectorCommand};
 use crate::context::Context;
+use crate::contexts::{self, ContextCommand};
 use crate::doctor::{self, BundleArgs};
 use crate::error::CommandError;
 use crate::generate::{self, GenerateCommand};
@@ -40,7 +41,9 @@ pub enum ClientCommand {
     /// Create, update, check and list the schemas of topics
     #[command(subcommand, after_help = Exit::HELP)]
     Schema(SchemaCommand),
-    /// Create, change and delete topics according to a topics file, in one atomic change
+    /// Create, change and delete topics according to a topics file
+    ///
+    /// All changes are made together, or none.
     #[command(after_help = Exit::HELP)]
     Apply(ApplyArgs),
     /// Show the changes that `apply` would make
@@ -76,7 +79,7 @@ pub enum ClientCommand {
     /// Show services and their health, send them messages, and call them
     #[command(subcommand, after_help = Exit::HELP)]
     Service(ServiceCommand),
-    /// Show what happened to a message: published, delivered, refused, dead-lettered, redriven
+    /// Show what happened to a message, from publishing to its last delivery
     #[command(after_help = Exit::HELP)]
     Trace(TraceArgs),
     /// List jobs and their owners
@@ -87,16 +90,24 @@ pub enum ClientCommand {
     /// Show the cluster status, transfer leaders, and add, drain and replace nodes
     #[command(subcommand, after_help = Exit::HELP)]
     Cluster(ClusterCommand),
-    /// Look for problems in the whole cluster, and show how to solve each; exit with code 1 if one is critical
+    /// Look for problems in the whole cluster, and show how to solve each
+    ///
+    /// The exit code is 1 if one is critical.
     #[command(after_help = Exit::HELP)]
     Doctor,
-    /// Write the state, the settings and the metrics of the cluster to one file, without records and secrets
+    /// Write the state, the settings and the metrics of the cluster to one file
+    ///
+    /// The file has no records and no secrets.
     #[command(after_help = Exit::HELP)]
     SupportBundle(BundleArgs),
-    /// Save everything in the cluster to a directory or bucket; a second run adds what is new
+    /// Save everything in the cluster to a directory or bucket
+    ///
+    /// A second run adds what is new.
     #[command(after_help = Exit::HELP)]
     Backup(backup::BackupArgs),
-    /// Restore a cluster or some topics from a backup or an archive, with the same offsets
+    /// Restore a cluster or some topics from a backup or an archive
+    ///
+    /// Records keep their offsets.
     #[command(after_help = Exit::HELP)]
     Restore(backup::RestoreArgs),
     /// Show the state of the continuous backup
@@ -105,7 +116,7 @@ pub enum ClientCommand {
     /// Show or promote a standby cluster, and save what a failover has lost
     #[command(subcommand, after_help = Exit::HELP)]
     Standby(StandbyCommand),
-    /// Print alert rules, dashboards, and configurations for Prometheus, Docker Compose and systemd
+    /// Print alert rules, dashboards, and files for Prometheus, Compose and systemd
     #[command(subcommand, after_help = Exit::HELP)]
     Generate(GenerateCommand),
     /// List, grant, revoke and test access rules
@@ -126,6 +137,12 @@ pub enum ClientCommand {
     /// Measure throughput and latency
     #[command(subcommand, after_help = Exit::HELP)]
     Bench(BenchCommand),
+    /// Save the addresses and credentials of clusters under names, and choose one
+    ///
+    /// Commands use the context in --context or FLOTILLA_CONTEXT, or else the current one. With --bootstrap or
+    /// FLOTILLA_BOOTSTRAP, the current context is not used. Contexts are stored in ~/.config/flotilla/contexts.json.
+    #[command(subcommand, after_help = Exit::HELP)]
+    Context(ContextCommand),
     /// Run commands with the syntax of KBroker
     ///
     /// New topics have the profile kbroker by default. With a link named `kavak` to this program, the
@@ -142,7 +159,7 @@ pub fn run(command: ClientCommand, global: GlobalOptions, mut io: Io) -> BoxFutu
         if global.no_input {
             io.user = None;
         }
-        let ended = dispatch(command, &global, &mut io).await;
+        let ended = dispatch(command, global.clone(), &mut io).await;
         io.output.clear_progress();
         let ended = ended.and_then(|exit| io.output.flush().map(|()| exit));
         if ended.is_ok() {
@@ -163,9 +180,20 @@ pub fn run(command: ClientCommand, global: GlobalOptions, mut io: Io) -> BoxFutu
 
 async fn dispatch(
     command: ClientCommand,
-    global: &GlobalOptions,
+    mut global: GlobalOptions,
     io: &mut Io,
 ) -> Result<Exit, CommandError> {
+    if !matches!(command, ClientCommand::Context(_)) {
+        contexts::apply(&mut global)?;
+        io.output.name_cluster(global.cluster_name());
+        if global.sources.is_bootstrap_variable_ignored {
+            let cluster = global.cluster_name();
+            io.output.note(format_args!(
+                "warning: FLOTILLA_BOOTSTRAP is empty, so the cluster is {cluster}"
+            ));
+        }
+    }
+    let global = &global;
     let context = Context {
         global,
         input: &mut io.input,
@@ -203,6 +231,7 @@ async fn dispatch(
         ClientCommand::Produce(args) => return records::produce(*args, global, io).await,
         ClientCommand::Consume(args) => return records::consume(*args, global, io).await,
         ClientCommand::Generate(command) => return generate::run(command, global, io).await,
+        ClientCommand::Context(command) => return contexts::run(command, global, &mut io.output),
         ClientCommand::Cert(command) => return certificates::run(command, global, io),
         ClientCommand::Bench(command) => return bench::run(command, global, io).await,
     };

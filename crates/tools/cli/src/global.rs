@@ -1,19 +1,21 @@
 //! Options of all client commands.
 
+use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Args;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
 use flotilla_client::{
     Admin, Client, ClientConfig, ClientError, ClientTls, ClientTlsFiles, Credentials, KeyFiles,
 };
-use flotilla_encoding::read_text;
+use flotilla_encoding::{read_text, without_credentials};
 use flotilla_types::{ErrorChain, Timestamp};
 
 use crate::error::CommandError;
 use crate::output::OutputFormat;
-use crate::values;
+use crate::{values, wrong_port};
 
 /// The default port of nodes for clients.
 const CLIENT_PORT: u16 = 7_400;
@@ -36,6 +38,15 @@ pub struct GlobalOptions {
         default_value = "127.0.0.1:7400"
     )]
     pub bootstrap: Vec<String>,
+    /// Name of a saved cluster, with its addresses and credentials [default: the current context]
+    #[arg(
+        long,
+        global = true,
+        help_heading = "Global options",
+        value_name = "NAME",
+        env = "FLOTILLA_CONTEXT"
+    )]
+    pub context: Option<String>,
     /// File with the token or API key for authentication
     #[arg(
         long,
@@ -113,9 +124,60 @@ pub struct GlobalOptions {
     /// Never prompt for missing arguments or for confirmation, not even on a terminal
     #[arg(long, global = true, help_heading = "Global options")]
     pub no_input: bool,
+    #[arg(skip)]
+    pub(crate) sources: Sources,
+}
+
+/// Where the value of an option comes from, in the order of precedence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Source {
+    Default,
+    Variable,
+    Flag,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sources {
+    /// By the names of the fields of [`GlobalOptions`].
+    pub(crate) by_option: BTreeMap<String, Source>,
+    /// `FLOTILLA_BOOTSTRAP` is empty, and nothing else names a cluster. A script may have failed to set it.
+    pub(crate) is_bootstrap_variable_ignored: bool,
+}
+
+impl Sources {
+    pub(crate) fn of(&self, option: &str) -> Source {
+        self.by_option
+            .get(option)
+            .copied()
+            .unwrap_or(Source::Default)
+    }
 }
 
 impl GlobalOptions {
+    /// Notes which options the user has given, so that a context does not replace them.
+    pub fn note_sources(&mut self, matches: &ArgMatches) {
+        for id in matches.ids() {
+            let source = match matches.value_source(id.as_str()) {
+                Some(ValueSource::CommandLine) => Source::Flag,
+                Some(ValueSource::EnvVariable) => Source::Variable,
+                _ => Source::Default,
+            };
+            self.sources.by_option.insert(id.to_string(), source);
+        }
+        let is_empty = std::env::var_os("FLOTILLA_BOOTSTRAP").is_some_and(|value| value.is_empty());
+        let is_named = self.context.is_some() || self.sources.of("bootstrap") == Source::Flag;
+        self.sources.is_bootstrap_variable_ignored = is_empty && !is_named;
+    }
+
+    /// The cluster as people know it.
+    pub(crate) fn cluster_name(&self) -> String {
+        let nodes = without_credentials(&self.nodes().join(","));
+        match &self.context {
+            Some(context) => format!("{context} ({nodes})"),
+            None => nodes,
+        }
+    }
+
     /// A client that fails promptly without a majority, unless the user has chosen to wait longer than usual.
     pub(crate) async fn connect(&self) -> Result<Client, CommandError> {
         let client = self.connect_patiently().await?;
@@ -131,9 +193,16 @@ impl GlobalOptions {
         let operation = format!("connect to {}", self.nodes().join(","));
         let mut config = self.client_config()?;
         config.credentials = self.credentials()?;
-        Client::connect(config)
-            .await
-            .map_err(CommandError::cluster(operation))
+        let has_tls = config.tls.is_some();
+        let nodes = self.nodes();
+        let connected = tokio::select! {
+            connected = Client::connect(config) => connected,
+            wrong = wrong_port::find(&nodes), if !has_tls => return Err(wrong.into()),
+        };
+        connected.map_err(|error| match wrong_port::hint_by_number(&nodes) {
+            Some(hint) => CommandError::cluster_with_hint(operation, error.code(), hint)(error),
+            None => CommandError::cluster(operation)(error),
+        })
     }
 
     pub(crate) async fn admin(&self) -> Result<Admin, CommandError> {
@@ -156,7 +225,7 @@ impl GlobalOptions {
     }
 
     /// The bootstrap nodes, each with its port.
-    fn nodes(&self) -> Vec<String> {
+    pub(crate) fn nodes(&self) -> Vec<String> {
         let nodes = self
             .bootstrap
             .iter()
@@ -203,12 +272,17 @@ impl GlobalOptions {
             .collect()
     }
 
-    fn client_config(&self) -> Result<ClientConfig, CommandError> {
+    pub(crate) fn refuse_login_in_bootstrap(&self) -> Result<(), CommandError> {
         if self.bootstrap.iter().any(|node| node.contains('@')) {
             let problem =
                 "--bootstrap takes HOST:PORT without a login: give the key with --token-file";
             return Err(CommandError::usage(problem));
         }
+        Ok(())
+    }
+
+    fn client_config(&self) -> Result<ClientConfig, CommandError> {
+        self.refuse_login_in_bootstrap()?;
         Ok(ClientConfig {
             deadline: self.timeout,
             tls: self.client_tls()?,

@@ -18,14 +18,11 @@ pub enum AclCommand {
     /// use; on `transaction:ID` publish and describe; on `cluster` and `access`
     /// describe and alter. `all` stands for all actions of a resource. In a name, `*` matches any
     /// characters, `{claim:NAME}` is a claim of the caller's token, and `{name}` is the caller's name.
-    #[command(after_help = "Example: flotilla acl grant 'token:*' publish \
-                            'topic:integrations.{claim:client_id}.data'")]
     Grant(RuleArgs),
     /// Add access rules that deny, whatever other rules allow
     ///
     /// They are listed and revoked with actions such as `deny-publish`. They do not apply to administrators. The command
     /// first names the subscriptions and connectors that will stop. If there are any, it asks for confirmation on a terminal.
-    #[command(after_help = "Example: flotilla acl deny key:shop publish,delete topic:shop.ledger")]
     Deny {
         #[command(flatten)]
         rule: RuleArgs,

@@ -22,12 +22,7 @@ pub enum CertificateCommand {
     ///
     /// For development and tests only: anyone who can read ca-key.pem can act as any node and any client.
     /// Existing files in the directory are kept, so certificates can be added later. --renew replaces them.
-    #[command(
-        after_help = "Example: flotilla cert dev --nodes 3 --host broker.example --client billing\n\
-                            Then:    flotilla server --set tls.certificate_file=flotilla-certs/node-1.pem \
-                            --set tls.key_file=flotilla-certs/node-1-key.pem --set tls.ca_file=flotilla-certs/ca.pem\n\
-                            And:     flotilla topic list --ca-file flotilla-certs/ca.pem"
-    )]
+    /// A node uses the files in tls.certificate_file, tls.key_file and tls.ca_file, and a client with --ca-file.
     Dev(DevArgs),
 }
 

@@ -1,9 +1,9 @@
 //! The cluster's status as tables and as JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_api_json::{MoveBody, ReplicaBody};
-use flotilla_client::admin::{ReplicaLag, Replication};
+use flotilla_client::admin::{ReplicaLag, ReplicatedGroup, Replication};
 use flotilla_client::{NodeDescription, NodeHoldings, NodeId, PartitionDescription};
 use serde::Serialize;
 
@@ -162,18 +162,41 @@ fn write_unhealthy(status: &Status<'_>, output: &mut Output) -> Result<(), Comma
         let leader = partition.leader.map(|leader| leader.node.to_string());
         unhealthy.row([name, leader.unwrap_or_default(), describe_behind(behind)]);
     }
-    for (group, behind) in &status.internal {
-        let (leader, behind) = match group.leader {
-            Some(leader) => (leader.to_string(), describe_behind(behind)),
-            None => ("none".to_owned(), "-".to_owned()),
-        };
-        unhealthy.row([format!("({})", group.subject), leader, behind]);
+    for row in internal_rows(status) {
+        unhealthy.row(row);
     }
     if unhealthy.is_empty() {
         return Ok(());
     }
     output.line("")?;
     output.line(unhealthy)
+}
+
+/// Coordinators with the same problem share a row, because a node that is down affects all of them.
+fn internal_rows(status: &Status<'_>) -> impl Iterator<Item = [String; 3]> {
+    let mut alike: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (group, behind) in &status.internal {
+        let is_coordinator = matches!(group.subject, ReplicatedGroup::Coordinator(_));
+        let behind = group
+            .leader
+            .map_or_else(|| "-".to_owned(), |_| describe_behind(behind));
+        alike
+            .entry((is_coordinator, behind))
+            .or_default()
+            .push(group);
+    }
+    alike.into_iter().map(|((_, behind), groups)| {
+        let name = match groups[..] {
+            [group] => format!("({})", group.subject),
+            _ => format!("({} coordinators)", groups.len()),
+        };
+        let leaders: BTreeSet<_> = groups.iter().filter_map(|group| group.leader).collect();
+        if leaders.is_empty() {
+            [name, "none".to_owned(), behind]
+        } else {
+            [name, join(&Vec::from_iter(leaders)), behind]
+        }
+    })
 }
 
 /// Writes nothing for a cluster without zones.

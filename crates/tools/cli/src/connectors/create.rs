@@ -120,10 +120,16 @@ async fn with_options(
     if is_interactive {
         let has_tables = args.tables.is_some() || given.contains_key(TABLES);
         ask_for_database(prompt, &mut properties, has_tables).await?;
-        let question = "Give the tables REPLICA IDENTITY FULL, so that events have the whole old row; the database then \
-                        writes more log (y/n)";
-        let is_decided = args.replica_identity_full || args.outbox || given.contains_key(IDENTITY);
-        if !is_decided && prompt.confirm(question).await? {
+        let tables = args
+            .tables
+            .as_ref()
+            .or_else(|| given.get(TABLES))
+            .or_else(|| properties.get(TABLES));
+        let is_decided = args.replica_identity_full
+            || args.outbox
+            || given.contains_key(IDENTITY)
+            || properties.contains_key(IDENTITY);
+        if !is_decided && ask_for_old_rows(prompt, tables.map(String::as_str)).await? {
             properties.insert(IDENTITY.to_owned(), FULL_FOR_ALL.to_owned());
         }
     }
@@ -192,6 +198,21 @@ async fn ask_for_database(
         properties.insert(TABLES.to_owned(), tables);
     }
     Ok(())
+}
+
+/// Shows what the connector would change in the database. `tables` is `None` for all tables.
+async fn ask_for_old_rows(
+    prompt: &mut Prompt<'_>,
+    tables: Option<&str>,
+) -> Result<bool, CommandError> {
+    prompt.note("For the old row in `before`, the connector runs this, and the database then writes more log:");
+    for table in tables.unwrap_or("<each table>").split(',') {
+        prompt.note(format_args!(
+            "  ALTER TABLE {} REPLICA IDENTITY FULL;",
+            table.trim()
+        ));
+    }
+    prompt.propose("Include the old row in events (y/n)").await
 }
 
 /// The name of the connector in a file, and its configuration.

@@ -11,6 +11,7 @@ use flotilla_types::{ErrorChain, ErrorCode};
 
 use crate::Exit;
 use crate::hint;
+use crate::wrong_port::WrongPort;
 
 pub(crate) use self::input::InputError;
 
@@ -26,6 +27,10 @@ pub(crate) enum CommandError {
         /// A more specific hint than that of the error code.
         hint: Option<&'static str>,
     },
+    #[error(transparent)]
+    WrongPort(#[from] WrongPort),
+    #[error("there is no context {name}")]
+    UnknownContext { name: String },
     /// Invalid arguments that clap does not detect.
     #[error("{message}")]
     Usage { message: String },
@@ -146,6 +151,8 @@ impl CommandError {
                 Some(flotilla_client::ErrorReason::NoHealthyInstance) => Exit::Unavailable,
                 _ => Exit::of(source.code()),
             },
+            Self::WrongPort(_) => Exit::Unavailable,
+            Self::UnknownContext { .. } => Exit::NotFound,
             Self::Usage { .. } | Self::File { .. } => Exit::Usage,
             Self::Exists { .. } | Self::Occupied { .. } => Exit::Conflict,
             Self::Input { .. }
@@ -170,6 +177,8 @@ impl CommandError {
     pub(crate) fn code(&self) -> &'static str {
         match self {
             Self::Cluster { source, .. } => source.code().as_str(),
+            Self::WrongPort(_) => "WRONG_PORT",
+            Self::UnknownContext { .. } => "UNKNOWN_CONTEXT",
             Self::Usage { .. } => "USAGE",
             Self::Input { .. } => "INPUT_MALFORMED",
             Self::File { .. } => "FILE_INVALID",
@@ -199,6 +208,12 @@ impl CommandError {
                 .or_else(|| hint::about_encryption(&self.message()))
                 .or_else(|| hint::about_starting_node(&self.message()))
                 .or_else(|| hint::of(source.code())),
+            Self::WrongPort(_) => {
+                Some("give --bootstrap the port in listen.client, which is 7400 by default")
+            }
+            Self::UnknownContext { .. } => {
+                Some("`context list` shows the contexts, `context set` saves one")
+            }
             Self::Usage { .. } => Some("--help shows the arguments"),
             Self::Exists { .. } => Some("--force overwrites the file"),
             Self::Occupied { .. } => Some("use a new or empty directory"),
@@ -215,7 +230,9 @@ impl CommandError {
     pub(crate) fn is_definite(&self) -> bool {
         match self {
             Self::Cluster { source, .. } => source.is_definite(),
-            Self::Usage { .. }
+            Self::WrongPort(_)
+            | Self::UnknownContext { .. }
+            | Self::Usage { .. }
             | Self::File { .. }
             | Self::Exists { .. }
             | Self::Occupied { .. }
@@ -228,7 +245,9 @@ impl CommandError {
     pub(crate) fn is_retryable(&self) -> bool {
         match self {
             Self::Cluster { source, .. } => source.is_retryable(),
-            Self::Usage { .. }
+            Self::WrongPort(_)
+            | Self::UnknownContext { .. }
+            | Self::Usage { .. }
             | Self::File { .. }
             | Self::Exists { .. }
             | Self::Occupied { .. }

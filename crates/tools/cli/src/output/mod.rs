@@ -15,6 +15,8 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use clap::ValueEnum;
 use flotilla_client::StaleReads;
 use flotilla_encoding::{visible_bytes, visible_line, visible_text};
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 use serde::Serialize;
 
 use crate::error::CommandError;
@@ -49,6 +51,8 @@ pub struct Output {
     /// Whether the cursor is behind a question. The next note then starts a new line.
     question_is_open: bool,
     has_warned_of_copy: bool,
+    /// The cluster of the command, until a question has named it.
+    cluster: Option<String>,
 }
 
 impl Output {
@@ -61,11 +65,10 @@ impl Output {
         Self {
             data_is_terminal: stdout.is_terminal(),
             notes_is_terminal: stderr.is_terminal(),
-            data: Box::new(BufWriter::with_capacity(64 << 10, stdout)),
-            notes: Box::new(stderr),
-            progress_is_shown: false,
-            question_is_open: false,
-            has_warned_of_copy: false,
+            ..Self::new(
+                Box::new(BufWriter::with_capacity(64 << 10, stdout)),
+                Box::new(stderr),
+            )
         }
     }
 
@@ -79,6 +82,7 @@ impl Output {
             progress_is_shown: false,
             question_is_open: false,
             has_warned_of_copy: false,
+            cluster: None,
         }
     }
 
@@ -141,6 +145,17 @@ impl Output {
         }
     }
 
+    pub(crate) fn name_cluster(&mut self, cluster: String) {
+        self.cluster = Some(cluster);
+    }
+
+    /// Says once which cluster a question is about.
+    pub(crate) fn note_cluster(&mut self) {
+        if let Some(cluster) = self.cluster.take() {
+            self.note(format_args!("cluster: {cluster}"));
+        }
+    }
+
     /// Writes a question. The user enters the reply on the same line.
     pub(crate) fn question(&mut self, text: impl Display) {
         self.clear_progress();
@@ -161,6 +176,11 @@ impl Output {
 
     /// Replaces the progress line. Call it only where [`Self::can_show_progress`].
     pub(crate) fn progress(&mut self, text: impl Display) {
+        if is_in_background() {
+            // The line has the prompt of the shell, and what the user types there.
+            self.progress_is_shown = false;
+            return;
+        }
         let _ = write!(self.notes, "\r\x1b[2K{}", visible_line(&text.to_string()));
         let _ = self.notes.flush();
         self.progress_is_shown = true;
@@ -171,6 +191,10 @@ impl Output {
             let _ = write!(self.notes, "\r\x1b[2K");
         }
     }
+}
+
+fn is_in_background() -> bool {
+    tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground != getpgrp())
 }
 
 #[cfg(test)]

@@ -118,12 +118,22 @@ impl<'a> Prompt<'a> {
 
     /// Whether the user confirms. An empty reply means no.
     pub(crate) async fn confirm(&mut self, question: &str) -> Result<bool, CommandError> {
+        self.output.note_cluster();
+        self.ask_yes_or_no(question, "n").await
+    }
+
+    /// Whether the user agrees. An empty reply means yes.
+    pub(crate) async fn propose(&mut self, question: &str) -> Result<bool, CommandError> {
+        self.ask_yes_or_no(question, "y").await
+    }
+
+    async fn ask_yes_or_no(&mut self, question: &str, default: &str) -> Result<bool, CommandError> {
         let parse = |reply: &str| match reply.to_lowercase().as_str() {
             "y" | "yes" => Ok(true),
             "n" | "no" => Ok(false),
             _ => Err("enter y or n"),
         };
-        self.ask(question, Some("n"), parse).await
+        self.ask(question, Some(default), parse).await
     }
 
     async fn read_reply(

@@ -25,6 +25,8 @@ pub(crate) struct RecordReader {
     pub(super) format: InputFormat,
     /// Only used with [`InputFormat::Lines`].
     pub(super) key_separator: Option<String>,
+    /// Whether an empty value after a key is a tombstone.
+    pub(super) writes_tombstones: bool,
     /// The partition of records that do not specify one.
     pub(super) partition: Option<PartitionIndex>,
     /// Headers of every record, before its own headers.
@@ -59,7 +61,8 @@ impl RecordReader {
             record.key = Some(line.split_to(at));
             let _ = line.split_to(separator.len());
         }
-        record.value = Some(line);
+        let is_tombstone = self.writes_tombstones && line.is_empty();
+        record.value = (!is_tombstone).then_some(line);
         Ok(record)
     }
 
@@ -94,6 +97,7 @@ mod tests {
 
     fn reader(format: InputFormat, key_separator: Option<&str>) -> RecordReader {
         RecordReader {
+            writes_tombstones: false,
             topic: TopicName::parse("orders").unwrap(),
             format,
             key_separator: key_separator.map(str::to_owned),
@@ -106,6 +110,18 @@ mod tests {
         let reader = reader(InputFormat::Jsonl, None);
         let record = reader.read(Bytes::copy_from_slice(line.as_bytes()))?;
         Ok(record.expect("the line is not blank"))
+    }
+
+    #[test]
+    fn empty_value_is_a_tombstone_only_on_request() {
+        let mut reader = reader(InputFormat::Lines, Some(":"));
+        let value = |reader: &RecordReader, line: &'static str| {
+            reader.read(line.into()).unwrap().unwrap().value
+        };
+        assert_eq!(value(&reader, "a:"), Some(Bytes::new()));
+        reader.writes_tombstones = true;
+        assert_eq!(value(&reader, "a:"), None);
+        assert_eq!(value(&reader, "a: "), Some(" ".into()));
     }
 
     #[test]

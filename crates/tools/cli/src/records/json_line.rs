@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use chrono::DateTime;
 use flotilla_client::{Header, PartitionIndex, ProducerRecord, Timestamp};
+use flotilla_config::units::whole_number;
 use flotilla_json::{with_cause, without_spaces};
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -14,7 +15,6 @@ use serde_json::value::RawValue;
 
 use super::start::SECONDS;
 use crate::error::InputError;
-use crate::notation::whole_number;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -12,6 +12,7 @@
 use std::convert::Infallible;
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
+use std::path::Path;
 use std::time::Duration;
 
 use flotilla_client::{Header, Producer};
@@ -114,6 +115,7 @@ async fn pump<S: Sink>(
             topic: args.topic.clone(),
             format: args.format,
             key_separator: args.key_separator.clone(),
+            writes_tombstones: args.tombstones,
             partition: args.partition,
             headers: headers.collect(),
         },
@@ -128,6 +130,7 @@ async fn pump<S: Sink>(
         stop,
         format,
         print_offsets: args.print_offsets,
+        may_be_typed: !args.file.as_deref().is_some_and(Path::is_file),
         tally: Tally::default(),
         waiting: None,
     };

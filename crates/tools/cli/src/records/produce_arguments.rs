@@ -26,6 +26,9 @@ pub struct ProduceArgs {
     /// Separator between key and value in a line, such as ':' or '\t'; only with --format lines
     #[arg(long, value_name = "TEXT", value_parser = parse_separator)]
     pub(super) key_separator: Option<String>,
+    /// Write a line with a key and an empty value as a tombstone, which deletes the key in a compacted topic
+    #[arg(long, requires = "key_separator")]
+    pub(super) tombstones: bool,
     /// Header for every record; can be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_key_value)]
     pub(super) headers: Vec<KeyValue>,

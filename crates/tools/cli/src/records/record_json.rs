@@ -133,6 +133,7 @@ pub(super) mod tests {
     #[test]
     fn printed_record_can_be_produced_again() {
         let reader = RecordReader {
+            writes_tombstones: false,
             topic: TopicName::parse("copy").unwrap(),
             format: InputFormat::Jsonl,
             key_separator: None,

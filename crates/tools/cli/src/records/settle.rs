@@ -19,6 +19,8 @@ const ERRORS_REPORTED_MAX: u64 = 10;
 /// Maximum number of records that are processed between two checks for interruptions.
 const BURST_MAX: usize = 1_024;
 
+/// Nobody types or pastes this many lines in each of two intervals of the progress line, which would erase them.
+const UNTYPED_LINES_MIN: u64 = 20;
 /// Time without a result after which the command says what it waits for.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 const SILENCE: &str = "no record was acknowledged for 10 s, and the command keeps trying: `flotilla doctor` and \
@@ -51,6 +53,8 @@ pub(super) struct Settler<D> {
     pub(super) stop: CancellationToken,
     pub(super) format: OutputFormat,
     pub(super) print_offsets: bool,
+    /// Whether the input may come from the terminal, possibly through a pipe.
+    pub(super) may_be_typed: bool,
     pub(super) tally: Tally,
     /// The next record, if its result is not yet known.
     pub(super) waiting: Option<Waiting<D>>,
@@ -102,6 +106,8 @@ where
         progress.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let shows_progress = output.can_show_progress(self.print_offsets);
         let mut has_noted_silence = false;
+        // At the last two ticks, the earlier one first.
+        let mut acknowledged_before = [0; 2];
         let mut last_result = started;
         loop {
             tokio::select! {
@@ -122,7 +128,10 @@ where
                         has_noted_silence = true;
                         output.note(SILENCE);
                     }
-                    if shows_progress {
+                    let [earlier, later] = acknowledged_before;
+                    acknowledged_before = [later, self.tally.acknowledged];
+                    let is_fast = (later - earlier).min(self.tally.acknowledged - later) >= UNTYPED_LINES_MIN;
+                    if shows_progress && (is_fast || !self.may_be_typed) {
                         let seconds = started.elapsed().as_secs();
                         output.progress(format_args!(
                             "{} records acknowledged, {seconds} s", self.tally.acknowledged

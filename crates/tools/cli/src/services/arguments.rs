@@ -16,16 +16,10 @@ pub enum ServiceCommand {
     /// Show why services are unhealthy; exit with code 1 if one has no healthy instance
     Health,
     /// Send a message to a service; it waits until an instance has handled it
-    ///
-    /// Example: flotilla service send profile user.created '{"id":7}' --from auth
     Send(SendArgs),
     /// Send a request to a service and print its reply; exit with code 1 if that is an error
-    ///
-    /// Example: flotilla service call profile profile.get '{"id":7}'
     Call(CallArgs),
     /// Show which service talks to which, with counts, errors and latency
-    ///
-    /// Example: flotilla service graph --format dot | dot -Tsvg > services.svg
     Graph(GraphArgs),
     /// Move the dead letters of a service back to its inbox
     Redrive(RedriveArgs),

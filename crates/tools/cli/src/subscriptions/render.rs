@@ -67,11 +67,20 @@ pub(super) fn subscription(
         "owner: {}",
         WorkOwner::name_of(&subscription.creator)
     ))?;
+    write_state(subscription, output)?;
     let mut config = Table::new(["KEY", "VALUE"]);
     for (key, value) in detailed.settings().entries() {
         config.row([key.to_owned(), value]);
     }
-    output.line(config)?;
+    output.line("")?;
+    output.line(config)
+}
+
+fn write_state(
+    subscription: &SubscriptionDescription,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let name = &subscription.name;
     let Some(state) = &subscription.state else {
         return Ok(());
     };

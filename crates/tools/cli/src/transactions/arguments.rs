@@ -1,6 +1,9 @@
 //! The arguments of `transaction`.
 
+use std::convert::Infallible;
+
 use clap::{Args, Subcommand};
+use flotilla_client::internal::group_names::id_of;
 
 use crate::prompt::Confirmation;
 
@@ -25,14 +28,20 @@ pub struct ListArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct DescribeArgs {
-    /// Transactional id, as `list` shows it
+    /// Transactional id
+    #[arg(value_parser = parse_id)]
     pub(super) id: String,
 }
 
 #[derive(Args, Clone, Debug)]
 pub struct AbortArgs {
-    /// Transactional id, as `list` shows it
+    /// Transactional id
+    #[arg(value_parser = parse_id)]
     pub(super) id: String,
     #[command(flatten)]
     pub(super) confirmation: Confirmation,
+}
+
+fn parse_id(text: &str) -> Result<String, Infallible> {
+    Ok(id_of(text))
 }

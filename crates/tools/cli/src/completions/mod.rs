@@ -1,10 +1,20 @@
-//! Shell completion scripts and man pages.
+//! Shell completion and man pages.
+//!
+//! A completion script only calls this program with the words of the command line, so it can offer the names in a cluster.
+
+mod bash;
+mod candidates;
 
 use std::io;
 use std::path::PathBuf;
 
 use clap::{Args, Command};
-use clap_complete::Shell;
+use clap_complete::env::{Elvish, Fish, Powershell, Shells, Zsh};
+use clap_complete::{CompleteEnv, Shell};
+
+/// The variable with which a script asks for candidates. It is not a setting, so it does not begin with `FLOTILLA_`.
+const VARIABLE: &str = "_FLOTILLA_COMPLETE";
+const SHELLS: Shells<'static> = Shells(&[&bash::Bash, &Elvish, &Fish, &Powershell, &Zsh]);
 
 /// Print a shell completion script for `flotilla`, or write man pages
 #[derive(Args, Clone, Debug)]
@@ -23,7 +33,7 @@ pub struct CompletionsArgs {
 /// Writes the script, or the man pages, for all of `command`, which must be the whole command line of the binary.
 pub fn write_completions(
     args: &CompletionsArgs,
-    mut command: Command,
+    command: Command,
     out: &mut dyn io::Write,
 ) -> io::Result<()> {
     if let Some(directory) = &args.man_dir {
@@ -32,11 +42,27 @@ pub fn write_completions(
     let shell = args
         .shell
         .expect("invariant: clap requires a shell without --man-dir");
-    let name = command.get_name().to_owned();
-    // The generator panics when it cannot write, so it writes to memory.
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut command, name, &mut script);
-    out.write_all(&script)
+    let name = command.get_name();
+    let completer = SHELLS
+        .completer(&shell.to_string())
+        .ok_or(io::ErrorKind::Unsupported)?;
+    completer.write_registration(VARIABLE, name, name, name, out)?;
+    if shell == Shell::Zsh {
+        // As a file in `fpath`, the script is the function that must complete the first line.
+        writeln!(
+            out,
+            "[[ ${{funcstack[1]}} != _{name} ]] || _clap_dynamic_completer_{name} \"$@\""
+        )?;
+    }
+    Ok(())
+}
+
+/// If a completion script has started this process, prints the candidates and exits. Call it before any thread starts.
+pub fn complete_if_asked(command: fn() -> Command) {
+    CompleteEnv::with_factory(|| candidates::with_completers(command(), None))
+        .var(VARIABLE)
+        .shells(SHELLS)
+        .complete();
 }
 
 #[cfg(test)]
@@ -61,10 +87,10 @@ mod tests {
     }
 
     #[test]
-    fn every_shell_gets_a_script_that_names_the_commands() {
-        for shell in ["bash", "zsh", "fish"] {
+    fn every_shell_gets_a_script_that_asks_the_program() {
+        for shell in ["bash", "elvish", "fish", "powershell", "zsh"] {
             let script = completions(&[shell]).unwrap();
-            assert!(script.contains("transfer-leader"), "{shell}");
+            assert!(script.contains(VARIABLE), "{shell}");
         }
     }
 
