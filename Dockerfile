@@ -1,7 +1,7 @@
 # One node of Flotilla:
 #
 #   docker build --tag flotilla .
-#   docker run -p 7400:7400 -p 7402:7402 flotilla
+#   docker run -p 7400:7400 -p 7402:7402 -p 9092:9092 flotilla
 #
 # Every client that reaches these ports has full access, unless `auth.enabled` is set.
 
@@ -34,8 +34,8 @@ USER 7400
 WORKDIR /var/lib/flotilla
 VOLUME /var/lib/flotilla
 
-# gRPC, peers, HTTP, text, and Kafka Connect's REST interface if `listen.connect` is set.
-EXPOSE 7400 7401 7402 7403 8083
+# gRPC, peers, HTTP, text, Kafka Connect's REST interface if `listen.connect` is set, and Kafka's protocol.
+EXPOSE 7400 7401 7402 7403 8083 9092
 
 # Unlike a request to /readyz, this works with any address, with TLS, and if clients need certificates.
 ENV FLOTILLA_NODE_READY_FILE=/dev/shm/flotilla-ready

@@ -69,7 +69,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("worker", &["client", "types"]),
     // tools
     ("cli", &["api-json", "archive", "batch", "cdc-config", "client", "config", "doctor", "encoding", "identity", "json", "net", "schema", "types"]),
-    ("server", &["broker", "cdc", "cli", "client", "encoding", "http", "ingress", "json", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
+    ("server", &["broker", "cdc", "cli", "client", "config", "encoding", "http", "ingress", "json", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
 ];
 
 /// Third-party crates that only some of our crates may use.

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-use flotilla_cli::{ClientCommand, CompletionsArgs, GlobalOptions};
+use flotilla_cli::{ClientCommand, CompletionsArgs, GlobalOptions, with_guidance};
 
 use crate::exit::ServerExit;
 
@@ -25,12 +25,14 @@ impl Arguments {
     /// Reads the command line of this process.
     pub(crate) fn of_this_process() -> Self {
         let matches = Self::command_called(std::env::args_os().next()).get_matches();
-        Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+        let mut arguments = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        arguments.global.note_sources(&matches);
+        arguments
     }
 
     /// The command line for the name under which the program was started. Help and completions show this name.
     pub(crate) fn command_called(program: Option<OsString>) -> clap::Command {
-        let command = GlobalOptions::ignore_empty_variables(Self::command());
+        let command = with_guidance(GlobalOptions::ignore_empty_variables(Self::command()));
         let program = program.map(PathBuf::from);
         let name = program.as_deref().and_then(Path::file_name);
         if name.is_some_and(|name| name == Self::KAVAK) {
@@ -53,7 +55,8 @@ pub(crate) enum Command {
     /// Run a cluster on this machine for development and tests
     ///
     /// Every node is a separate process with its own data, settings, log and pid file in the data
-    /// directory. When all nodes are ready, the command prints one line with their addresses to stdout.
+    /// directory. When all nodes are ready, the command prints a table of their addresses to stderr, and one line to
+    /// stdout. With --output json, that line has every address. Web pages on localhost can call the nodes.
     #[command(after_help = ServerExit::HELP)]
     Dev(DevArgs),
     /// Make the survivors of a lost majority a new cluster
@@ -127,6 +130,9 @@ pub(crate) struct ServerArgs {
     /// Check the settings and exit
     #[arg(long, conflicts_with = "print_config")]
     pub(crate) check_config: bool,
+    /// Use the defaults of the image: all network interfaces, and Kafka's port
+    #[arg(long, hide = true)]
+    pub(crate) container: bool,
     /// Print "ready" to stdout when the node is ready, and stop when stdin ends
     #[arg(long, hide = true)]
     pub(crate) supervised: bool,
@@ -169,9 +175,13 @@ pub(crate) struct DevArgs {
     pub(crate) data_dir: PathBuf,
     /// First port. Each node uses four consecutive ports: for gRPC clients, other nodes, HTTP and the
     /// text protocol. The ports of the next node start 10 higher. Kafka Connect's REST interface has port
-    /// 8083 on the first node, and Kafka's clients have 9092. Both move by the same distance as the first port
-    #[arg(long, value_name = "PORT", default_value_t = 7400, value_parser = clap::value_parser!(u16).range(1..=65_000))]
+    /// 8083 on the first node, and Kafka's clients have 9092. Both move by the same distance as the first port.
+    /// 0 chooses free ports
+    #[arg(long, value_name = "PORT", default_value_t = 7400, value_parser = clap::value_parser!(u16).range(0..=65_000))]
     pub(crate) base_port: u16,
+    /// Topics file to apply before the cluster is reported as ready
+    #[arg(long, value_name = "FILE")]
+    pub(crate) topics: Option<PathBuf>,
     /// Enable TLS, with certificates of a certificate authority in the data directory
     #[arg(long)]
     pub(crate) tls: bool,
@@ -228,6 +238,62 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Arguments::command().debug_assert();
+    }
+
+    /// The words of the first `flotilla` command in a line for a shell.
+    fn words(line: &str) -> Vec<String> {
+        let line = &line[line.find("flotilla ").unwrap()..];
+        let parts = line.split('\'').enumerate();
+        let words = parts.flat_map(|(index, part)| match index % 2 {
+            0 => part.split_whitespace().collect(),
+            _ => vec![part],
+        });
+        words
+            .take_while(|word| !["|", ">"].contains(word))
+            .map(str::to_owned)
+            .collect()
+    }
+
+    fn check_examples(command: &clap::Command, program: &mut clap::Command) {
+        let help = command.get_after_help().unwrap().to_string();
+        let examples = help.lines().skip(1).take_while(|line| !line.is_empty());
+        let examples: Vec<_> = examples.filter(|line| line.contains("flotilla ")).collect();
+        assert!(
+            !examples.is_empty(),
+            "{} has no example",
+            command.get_name()
+        );
+        for example in examples {
+            // The help is wrapped at this width, and a wrapped command cannot be copied.
+            assert!(example.len() <= 100, "{example}");
+            if let Err(error) = program.try_get_matches_from_mut(words(example)) {
+                assert_eq!(error.exit_code(), 0, "{example}: {error}");
+            }
+        }
+        for subcommand in command.get_subcommands() {
+            check_examples(subcommand, program);
+        }
+    }
+
+    #[test]
+    fn every_help_has_valid_examples() {
+        check_examples(&Arguments::command_called(None), &mut Arguments::command());
+    }
+
+    #[test]
+    fn every_command_is_in_one_group_of_the_help() {
+        let help = Arguments::command_called(None).render_help().to_string();
+        for command in Arguments::command().get_subcommands() {
+            let about = command.get_about().unwrap().to_string();
+            let lines = help.lines().filter(|line| line.ends_with(&about));
+            let lines: Vec<_> = lines.collect();
+            assert_eq!(lines.len(), 1, "{about}");
+            assert!(
+                lines[0].starts_with(&format!("  {} ", command.get_name()))
+                    && lines[0].len() <= 100,
+                "{about}"
+            );
+        }
     }
 
     #[test]

@@ -24,11 +24,12 @@ fn main() -> ExitCode {
     flotilla_types::keep_freed_memory();
     #[cfg(feature = "planted-defects")]
     plant_defect();
+    flotilla_cli::complete_if_asked(|| Arguments::command_called(std::env::args_os().next()));
     let arguments = Arguments::of_this_process();
     match arguments.command {
         Command::Server(args) => server_command::run(&args, arguments.global.output).into(),
         Command::Recover(args) => recover::run(&args, &arguments.global),
-        Command::Dev(args) => dev::run(args).into(),
+        Command::Dev(args) => dev::run(args, arguments.global.output).into(),
         Command::Completions(args) => client_command::completions(&args).into(),
         Command::Client(command) => client_command::run(command, arguments.global).into(),
     }

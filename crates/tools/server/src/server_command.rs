@@ -1,6 +1,5 @@
 //! The command `flotilla server`.
 
-use std::env;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -41,7 +40,7 @@ pub(crate) fn run(args: &ServerArgs, format: OutputFormat) -> ServerExit {
         Err(error) => return complain(error, format),
     };
     allocator::limit_arenas(&loaded);
-    introduce(&loaded);
+    introduce(&loaded, args.container);
     let ended = start(&loaded.config, args.supervised);
     let exit = match ended {
         Ok(()) => ServerExit::Stopped,
@@ -96,16 +95,14 @@ pub(crate) fn sources(args: &ServerArgs) -> Result<Sources, ConfigError> {
     Ok(Sources {
         file: args.config.clone(),
         working_directory: PathBuf::new(),
-        // Settings are Unicode, so other variables are ignored.
-        environment: env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-            .collect(),
+        environment: config::environment_of_process(),
         flags,
+        is_container: args.container,
     })
 }
 
 /// Logs the version, the identity and the sources of settings of the node.
-fn introduce(loaded: &Loaded) {
+fn introduce(loaded: &Loaded, is_container: bool) {
     let config = &loaded.config;
     for file in &loaded.files {
         tracing::info!(file = %file.display(), "read settings");
@@ -123,7 +120,14 @@ fn introduce(loaded: &Loaded) {
         data_dir = %config.storage.data_dir.display(),
         "starting"
     );
-    if config.listen.client.is_loopback() {
+    if !config.listen.client.is_loopback() {
+        return;
+    }
+    if is_container {
+        tracing::warn!(
+            "the node listens on loopback, so published ports do not reach it: set listen.host=0.0.0.0"
+        );
+    } else {
         tracing::info!(
             "the node accepts connections from this machine only; to accept others, set \
              --listen-host 0.0.0.0 and --advertise-client HOST"

@@ -512,3 +512,91 @@ fn the_nodes_of_a_cluster_end_with_the_process_that_started_them() {
     cluster.wait_end();
     until("the node ends", || (!is_alive(pid)).then_some(()));
 }
+
+#[test]
+fn dev_cluster_chooses_free_ports_and_applies_a_topics_file() {
+    let directory = TempDir::new().unwrap();
+    fs::write(
+        directory.path().join("topics.yaml"),
+        "topics: [{name: orders}]",
+    )
+    .unwrap();
+    let arguments = [
+        "dev",
+        "--data-dir=d",
+        "--base-port=0",
+        "--topics=topics.yaml",
+        "--output=json",
+    ];
+    // The second start has other ports, and the same data.
+    for _ in 0..2 {
+        let mut cluster = Supervised::start(directory.path(), &arguments);
+        let addresses: serde_json::Value = serde_json::from_str(&cluster.wait_ready()).unwrap();
+        for node in addresses["nodes"].as_array().unwrap() {
+            for port in ["grpc", "http", "text", "kafka", "connect", "peer"] {
+                let address = node[port].as_str().unwrap().trim_start_matches("http://");
+                assert!(TcpStream::connect(address).is_ok(), "{port}");
+                assert!(
+                    port == "peer" || cluster.errors().contains(address),
+                    "{port}"
+                );
+            }
+        }
+        let bootstrap = addresses["bootstrap"].as_str().unwrap();
+        let described = outcome(
+            directory.path(),
+            &["topic", "describe", "orders", "--bootstrap", bootstrap],
+        );
+        assert_eq!(described.0, Some(0), "{}", described.2);
+        cluster.signal("TERM");
+        assert_eq!(cluster.wait_end().code(), Some(0), "{}", cluster.errors());
+    }
+}
+
+#[test]
+fn dev_cluster_does_not_start_with_an_invalid_topics_file() {
+    let directory = TempDir::new().unwrap();
+    fs::write(
+        directory.path().join("topics.yaml"),
+        "topics: [{nmae: orders}]",
+    )
+    .unwrap();
+    let (code, ready, errors) = outcome(
+        directory.path(),
+        &["dev", "--data-dir=d", "--topics=topics.yaml"],
+    );
+    assert_eq!((code, ready.as_str()), (Some(2), ""));
+    assert!(errors.contains("topics.yaml:1:"), "{errors}");
+    assert!(!directory.path().join("d").exists());
+}
+
+#[test]
+fn only_an_automatic_port_may_be_in_use() {
+    // An address of its own, so that no other test or program is affected.
+    let host = format!(
+        "127.1.{}.{}",
+        std::process::id() >> 8 & 0xff,
+        std::process::id() & 0xff
+    );
+    let _kafka = TcpListener::bind((host.as_str(), 9092));
+    let directory = TempDir::new().unwrap();
+    let ports = free_ports();
+    let mut node = Supervised::node(
+        directory.path(),
+        &ports,
+        &["--listen-host", &host, "--set=listen.kafka=9092"],
+    );
+    assert_eq!(node.wait_end().code(), Some(1));
+
+    let node = Supervised::node(
+        directory.path(),
+        &ports,
+        &["--listen-host", &host, "--set=listen.kafka=auto"],
+    );
+    node.wait_ready();
+    until("the node warns", || {
+        node.errors()
+            .contains("starts without listen.kafka: port 9092 is in use")
+            .then_some(())
+    });
+}

@@ -62,6 +62,11 @@ impl Case {
         self
     }
 
+    fn in_container(mut self) -> Self {
+        self.sources.is_container = true;
+        self
+    }
+
     fn load(&self) -> Loaded {
         load(&self.sources).unwrap()
     }
@@ -809,4 +814,71 @@ fn settings_of_earlier_releases_keep_their_names() {
 fn the_interface_of_kafka_connect_has_its_usual_port() {
     let listen = Case::new().set("listen.connect", "on").config().listen;
     assert_eq!(listen.connect.unwrap().to_string(), "127.0.0.1:8083");
+}
+
+#[test]
+fn no_single_setting_closes_the_ports_of_a_container() {
+    for (key, value) in [
+        ("log.level", "debug"),
+        ("listen.kafka", "9092"),
+        ("listen.connect", "on"),
+        ("listen.host", "0.0.0.0"),
+        ("advertise.client", "32771"),
+        ("cluster.name", "shop"),
+        ("node.id", "7"),
+    ] {
+        let config = Case::new().in_container().set(key, value).config();
+        assert_eq!(config.listen.http.to_string(), "0.0.0.0:7402", "{key}");
+        assert_eq!(
+            config.listen.kafka.unwrap().to_string(),
+            "0.0.0.0:9092",
+            "{key}"
+        );
+        assert_eq!(
+            config.kafka.advertised.to_string(),
+            "127.0.0.1:9092",
+            "{key}"
+        );
+    }
+}
+
+#[test]
+fn explicit_settings_override_the_defaults_of_a_container() {
+    let file = "[listen]\nhost = '127.0.0.1'\nkafka = 'off'";
+    let config = Case::new().in_container().given(file).config();
+    assert!(config.listen.is_loopback());
+    assert_eq!(config.listen.kafka, None);
+    let listed = Case::new()
+        .in_container()
+        .set("cluster.nodes", "1=a,2=b")
+        .config();
+    assert_eq!(listed.kafka.advertised.to_string(), "a:9092");
+}
+
+#[test]
+fn container_that_joins_other_machines_needs_its_address() {
+    let refusal = Case::new()
+        .in_container()
+        .set("cluster.join", "a")
+        .refusal();
+    assert!(refusal.contains("advertise.client"), "{refusal}");
+}
+
+#[test]
+fn automatic_port_stays_automatic_when_it_is_printed() {
+    let config = Case::new()
+        .set("listen.kafka", "auto")
+        .set("listen.http", "9092")
+        .config();
+    let read_again = Case::new().given(&to_toml(&config)).config();
+    assert_eq!(read_again.listen.automatic, ["listen.kafka"]);
+}
+
+#[test]
+fn durations_and_sizes_may_have_units() {
+    let case = Case::large()
+        .set("http.body_limit_ms", "1m30s")
+        .set("http.body_bytes_max", "2Mi");
+    assert_eq!(case.config().http.body_limit.as_secs(), 90);
+    assert_eq!(case.config().http.body_bytes_max, 2 << 20);
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use flotilla_broker::Zone;
-use flotilla_cli::notation::whole_number;
+use flotilla_config::units::{read_bytes, read_millis, whole_number};
 use flotilla_http::AllowedOrigins;
 use flotilla_net::{AllowedNetworks, check_url};
 
@@ -61,8 +61,16 @@ pub(crate) struct LogFilter;
 /// A port, a host or both.
 pub(crate) struct Address;
 
-/// A port, a host or both, or `"off"` for none.
-pub(crate) struct AddressOrOff;
+/// A port that a node does not need: an address, `"auto"` or `"off"`.
+pub(crate) struct OptionalPort;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum PortChoice {
+    Off,
+    /// The usual port, unless it is in use.
+    Auto,
+    At(PartialAddress),
+}
 
 /// Hosts with optional ports, or `"off"` for none.
 pub(crate) struct HostPortsOrOff;
@@ -91,23 +99,12 @@ pub(crate) struct WrittenNode {
 }
 
 impl Number {
-    /// The digits of a number, and the factor of its unit. Only bytes have units.
-    fn split_unit<'a>(&self, text: &'a str) -> (&'a str, u64) {
-        let units = [
-            ("KiB", 1 << 10),
-            ("MiB", 1 << 20),
-            ("GiB", 1 << 30),
-            ("TiB", 1 << 40),
-        ];
-        let mut units = units.into_iter().filter(|_| self.unit == "bytes");
-        let found =
-            units.find_map(|(unit, factor)| Some((text.strip_suffix(unit)?.trim_end(), factor)));
-        found.unwrap_or((text, 1))
-    }
+    const BYTES: &'static str = "bytes";
+    const MILLISECONDS: &'static str = "milliseconds";
 
     pub(crate) const fn bytes(min: u64, max: u64) -> Self {
         Self {
-            unit: "bytes",
+            unit: Self::BYTES,
             min,
             max,
         }
@@ -115,7 +112,7 @@ impl Number {
 
     pub(crate) const fn milliseconds(min: u64, max: u64) -> Self {
         Self {
-            unit: "milliseconds",
+            unit: Self::MILLISECONDS,
             min,
             max,
         }
@@ -136,12 +133,11 @@ impl Kind for Number {
     fn read(&self, value: &Value) -> Option<u64> {
         let number = match value {
             Value::Integer(number) => u64::try_from(*number).ok()?,
-            Value::Text(text) => {
-                let (count, factor) = self.split_unit(text);
-                u64::try_from(whole_number(count)?)
-                    .ok()?
-                    .checked_mul(factor)?
-            }
+            Value::Text(text) => match self.unit {
+                Self::BYTES => read_bytes(text)?,
+                Self::MILLISECONDS => read_millis(text)?,
+                _ => u64::try_from(whole_number(text)?).ok()?,
+            },
             Value::Tables(_) | Value::Other(_) => return None,
         };
         (self.min..=self.max).contains(&number).then_some(number)
@@ -290,19 +286,22 @@ impl Kind for Address {
     }
 }
 
-impl Kind for AddressOrOff {
-    type Value = Option<PartialAddress>;
+impl Kind for OptionalPort {
+    type Value = PortChoice;
 
-    fn read(&self, value: &Value) -> Option<Option<PartialAddress>> {
+    fn read(&self, value: &Value) -> Option<PortChoice> {
+        if Choice(&[AUTO]).read(value).is_some() {
+            return Some(PortChoice::Auto);
+        }
         match Switch.read(value) {
-            Some(false) => Some(None),
-            Some(true) => Some(Some(PartialAddress::default())),
-            None => Address.read(value).map(Some),
+            Some(false) => Some(PortChoice::Off),
+            Some(true) => Some(PortChoice::At(PartialAddress::default())),
+            None => Address.read(value).map(PortChoice::At),
         }
     }
 
     fn takes(&self) -> String {
-        format!("{}, or \"off\"", Address.takes())
+        format!("{}, \"{AUTO}\", or \"off\"", Address.takes())
     }
 }
 
@@ -394,7 +393,7 @@ impl Kind for OriginsOrOff {
     }
 
     fn takes(&self) -> String {
-        "one or more origins such as \"https://host\" or \"http://host:port\", separated by commas, \
+        "one or more origins such as \"https://host\" or \"http://host:port\", where the port can be *, separated by commas, \
          \"*\" for all, or \"off\""
             .to_owned()
     }
@@ -452,6 +451,8 @@ impl WrittenNode {
         peer.host.is_some().then_some(Self { id, peer, client })
     }
 }
+
+pub(super) const AUTO: &str = "auto";
 
 /// The default of `listen.peer`.
 const PEER_PORT: u16 = 7_401;

@@ -3,7 +3,8 @@
 use super::address::HostPort;
 use super::checked::Checked;
 use super::error::ConfigError;
-use super::kind::Address;
+use super::kind::{AUTO, Address, OptionalPort, PortChoice};
+use super::setting::Setting;
 use super::settings;
 
 pub(super) const CLIENT_PORT: u16 = 7400;
@@ -28,6 +29,8 @@ pub(crate) struct ListenConfig {
     /// Kafka's protocol.
     pub(crate) kafka: Option<HostPort>,
     pub(crate) kafka_external: Option<HostPort>,
+    /// The settings with the value `auto`. The node starts without those of their ports that are in use.
+    pub(crate) automatic: Vec<&'static str>,
 }
 
 impl ListenConfig {
@@ -45,26 +48,44 @@ impl ListenConfig {
     pub(super) fn resolve(checked: &Checked) -> Result<Self, ConfigError> {
         let host = checked.get(&settings::LISTEN_HOST);
         let address = |setting, port| checked.get::<Address>(setting).or(&host, port);
+        let mut automatic = Vec::new();
+        let mut optional = |setting: &Setting<OptionalPort>, port| match checked.get(setting) {
+            PortChoice::Off => None,
+            PortChoice::At(address) => Some(address.or(&host, port)),
+            PortChoice::Auto => {
+                automatic.push(setting.key);
+                Some(HostPort::new(&host, port))
+            }
+        };
         let listen = Self {
             client: address(&settings::LISTEN_CLIENT, CLIENT_PORT),
             peer: address(&settings::LISTEN_PEER, PEER_PORT),
             http: address(&settings::LISTEN_HTTP, HTTP_PORT),
             text: address(&settings::LISTEN_TEXT, TEXT_PORT),
-            connect: checked
-                .get(&settings::LISTEN_CONNECT)
-                .map(|address| address.or(&host, CONNECT_PORT)),
-            kafka: checked
-                .get(&settings::LISTEN_KAFKA)
-                .map(|address| address.or(&host, KAFKA_PORT)),
-            kafka_external: checked
-                .get(&settings::LISTEN_KAFKA_EXTERNAL)
-                .map(|address| address.or(&host, KAFKA_EXTERNAL_PORT)),
+            connect: optional(&settings::LISTEN_CONNECT, CONNECT_PORT),
+            kafka: optional(&settings::LISTEN_KAFKA, KAFKA_PORT),
+            kafka_external: optional(&settings::LISTEN_KAFKA_EXTERNAL, KAFKA_EXTERNAL_PORT),
+            automatic,
             host,
         };
         listen.refuse_same_port()?;
         Ok(listen)
     }
 
+    /// The value of an optional port in `--print-config`. As an address, `auto` would become a port that must be free.
+    pub(super) fn printed(
+        &self,
+        setting: &Setting<OptionalPort>,
+        address: &Option<HostPort>,
+    ) -> String {
+        match address {
+            None => "off".to_owned(),
+            Some(_) if self.automatic.contains(&setting.key) => AUTO.to_owned(),
+            Some(address) => address.to_string(),
+        }
+    }
+
+    /// An automatic port yields to the others when they are reserved.
     fn refuse_same_port(&self) -> Result<(), ConfigError> {
         let mut ports = vec![
             (settings::LISTEN_CLIENT.key, &self.client),
@@ -78,6 +99,7 @@ impl ListenConfig {
         ports.extend(kafka.map(|address| (settings::LISTEN_KAFKA.key, address)));
         let external = self.kafka_external.iter();
         ports.extend(external.map(|address| (settings::LISTEN_KAFKA_EXTERNAL.key, address)));
+        ports.retain(|(key, _)| !self.automatic.contains(key));
         for (later, (second, address)) in ports.iter().enumerate() {
             if let Some((first, _)) = ports[..later].iter().find(|(_, other)| other == address) {
                 let address = address.to_string();

@@ -20,6 +20,7 @@ mod auth;
 mod broker_limits;
 mod checked;
 mod console;
+mod container;
 mod environment;
 mod error;
 mod files;
@@ -65,6 +66,8 @@ pub(crate) struct Sources {
     pub(crate) environment: Vec<(String, String)>,
     /// Key, value and the flag that gave it.
     pub(crate) flags: Vec<(String, String, &'static str)>,
+    /// Whether the defaults are those of the image.
+    pub(crate) is_container: bool,
 }
 
 impl Sources {
@@ -85,9 +88,19 @@ pub(crate) struct Loaded {
     pub(crate) warnings: Vec<String>,
 }
 
+/// Settings are Unicode, so other variables are left out.
+pub(crate) fn environment_of_process() -> Vec<(String, String)> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
 /// Reads all sources and resolves the settings.
 pub(crate) fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
     let mut written = Written::default();
+    if sources.is_container {
+        container::set_defaults(&mut written)?;
+    }
     match &sources.file {
         Some(file) => files::read_named(file, &mut written)?,
         None => files::read_working_directory(&sources.working_directory, &mut written)?,
@@ -99,7 +112,7 @@ pub(crate) fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
     written.expand(&|name| sources.variable(name))?;
     let (files, mut warnings) = written.take_notes();
     let checked = Checked::check(written)?;
-    let mut config = ServerConfig::resolve(&checked)?;
+    let mut config = ServerConfig::resolve(&checked, sources.is_container)?;
     warnings.append(&mut config.memory.warnings);
     config.values = print::values_in_effect(&checked, &config);
     Ok(Loaded {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use flotilla_cli::notation::whole;
 use flotilla_cli::read_yaml;
+use flotilla_config::units::whole;
 use flotilla_json::{parse_strict, without_comments};
 use serde_json::Value as Tree;
 

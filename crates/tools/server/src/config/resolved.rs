@@ -21,6 +21,7 @@ use super::archive::ArchiveSettings;
 use super::auth::{WrittenAuth, read_key};
 use super::broker_limits::BrokerLimits;
 use super::checked::Checked;
+use super::container;
 use super::error::ConfigError;
 use super::kafka::KafkaPort;
 use super::kind::{Number, WrittenNode};
@@ -122,16 +123,18 @@ pub(crate) struct ConnectionLimits {
 
 impl ServerConfig {
     /// Computes defaults that depend on other settings, and refuses contradictory settings.
-    pub(crate) fn resolve(checked: &Checked) -> Result<Self, ConfigError> {
+    pub(crate) fn resolve(checked: &Checked, is_container: bool) -> Result<Self, ConfigError> {
         let node = NodeId::new(checked.get(&settings::NODE_ID));
         let listen = ListenConfig::resolve(checked)?;
         let listed = listed_nodes(checked, node, &listen)?;
-        let addresses = addresses(
-            checked,
-            &listen,
-            listed.iter().find(|entry| entry.id == node),
-        )?;
         let join = checked.get(&settings::CLUSTER_JOIN);
+        let own_entry = listed.iter().find(|entry| entry.id == node);
+        let fallback_host = if is_container {
+            container::advertised_host(&join)
+        } else {
+            None
+        };
+        let addresses = addresses(checked, &listen, own_entry, fallback_host)?;
         if !join.is_empty() && listed.len() > 1 {
             return Err(ConfigError::JoinAndNodes);
         }
@@ -159,7 +162,7 @@ impl ServerConfig {
                 nodes,
                 join,
             },
-            http: http(checked, &listen, &addresses, &memory)?,
+            http: http(checked, &listen, &addresses, &memory, &tls)?,
             listen,
             addresses: NodeAddresses {
                 client: addresses.client.to_string(),
@@ -256,11 +259,13 @@ fn addresses(
     checked: &Checked,
     listen: &ListenConfig,
     listed: Option<&ClusterNode>,
+    fallback_host: Option<&str>,
 ) -> Result<ClusterAddresses, ConfigError> {
     let client = Advertised {
         written: checked.optional(&settings::ADVERTISE_CLIENT),
         listed: listed.map(|entry| &entry.client),
         listen: &listen.client,
+        fallback_host,
         names: (
             settings::LISTEN_CLIENT.key,
             settings::ADVERTISE_CLIENT.key,
@@ -271,6 +276,7 @@ fn addresses(
         written: checked.optional(&settings::ADVERTISE_PEER),
         listed: listed.map(|entry| &entry.peer),
         listen: &listen.peer,
+        fallback_host: None,
         names: (
             settings::LISTEN_PEER.key,
             settings::ADVERTISE_PEER.key,
@@ -292,6 +298,8 @@ struct Advertised<'a> {
     written: Option<PartialAddress>,
     listed: Option<&'a HostPort>,
     listen: &'a HostPort,
+    /// Replaces a host such as `0.0.0.0`.
+    fallback_host: Option<&'a str>,
     /// The keys of the listen address and the advertised address, and the flag of the latter.
     names: (&'static str, &'static str, &'static str),
 }
@@ -304,6 +312,9 @@ impl Advertised<'_> {
             None => otherwise.clone(),
         };
         if address.is_unspecified() {
+            if let Some(host) = self.fallback_host {
+                return Ok(HostPort::new(host, address.port));
+            }
             let (listen, advertise, flag) = self.names;
             let address = self.listen.to_string();
             return Err(ConfigError::NoAddressForOthers {
@@ -419,6 +430,7 @@ fn http(
     listen: &ListenConfig,
     addresses: &ClusterAddresses,
     memory: &MemoryConfig,
+    tls: &TlsConfig,
 ) -> Result<HttpConfig, ConfigError> {
     let hosts = |port: &HostPort| {
         let own = [&addresses.client, &addresses.peer];
@@ -441,6 +453,7 @@ fn http(
         allowed_hosts: hosts(&listen.http),
         connect_allowed_hosts: hosts(listen.connect.as_ref().unwrap_or(&listen.http)),
         console: super::console::resolve(checked),
+        has_tls: tls.is_on(),
         body_bytes_max: to_usize(checked.get(&settings::HTTP_BODY_BYTES_MAX)),
         bodies_bytes_max: to_usize(memory.http_bodies_bytes),
         body_limit: duration(checked, &settings::HTTP_BODY_LIMIT_MS),

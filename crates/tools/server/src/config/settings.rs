@@ -7,9 +7,9 @@ use super::auth::Issuers;
 use super::console;
 use super::hosts::HostsOrOff;
 use super::kind::{
-    Address, AddressOrOff, Choice, FilePath, FilePathOrOff, HostPortsOrOff, LogFilter,
-    NODE_ID as NODE_ID_KIND, NetworksOrOff, Nodes, Number, NumberOrOff, OriginsOrOff, Switch, Text,
-    UrlOrOff, ZoneOrOff,
+    Address, Choice, FilePath, FilePathOrOff, HostPortsOrOff, LogFilter, NODE_ID as NODE_ID_KIND,
+    NetworksOrOff, Nodes, Number, NumberOrOff, OptionalPort, OriginsOrOff, Switch, Text, UrlOrOff,
+    ZoneOrOff,
 };
 use super::setting::{AnySetting, Setting, in_effect, settings, variable};
 use super::to_toml::ToToml;
@@ -113,7 +113,7 @@ settings! {
     LISTEN_HOST: Text = Text { what: "a host name or an IP address" }, "listen.host",
         default Some(&"127.0.0.1"),
         "Network interface for all listen addresses without a host. With the default, the node accepts connections \
-         from this machine only. 0.0.0.0 accepts connections on all interfaces.";
+         from this machine only. 0.0.0.0 accepts connections on all interfaces, and is the default in the image.";
     LISTEN_CLIENT: Address = Address, "listen.client", default Some(&"7400"),
         resolved |config| config.listen.client,
         "Listen address of the gRPC port for clients.";
@@ -127,16 +127,17 @@ settings! {
     LISTEN_TEXT: Address = Address, "listen.text", default Some(&"7403"),
         resolved |config| config.listen.text,
         "Listen address of the text protocol.";
-    LISTEN_CONNECT: AddressOrOff = AddressOrOff, "listen.connect", default Some(&"off"),
-        resolved |config| config.listen.connect,
+    LISTEN_CONNECT: OptionalPort = OptionalPort, "listen.connect", default Some(&"off"),
+        resolved |config| config.listen.printed(&LISTEN_CONNECT, &config.listen.connect),
         "Listen address of Kafka Connect's REST interface, which manages the connectors. The port is 8083 if only a host \
          is set. The http settings also apply to this port.";
 
-    LISTEN_KAFKA: AddressOrOff = AddressOrOff, "listen.kafka", default Some(&"off"),
-        resolved |config| config.listen.kafka,
-        "Listen address of the port for Kafka's clients. The port is 9092 if only a host is set.";
-    LISTEN_KAFKA_EXTERNAL: AddressOrOff = AddressOrOff, "listen.kafka_external", default Some(&"off"),
-        resolved |config| config.listen.kafka_external,
+    LISTEN_KAFKA: OptionalPort = OptionalPort, "listen.kafka", default Some(&"off"),
+        resolved |config| config.listen.printed(&LISTEN_KAFKA, &config.listen.kafka),
+        "Listen address of the port for Kafka's clients. The port is 9092 if only a host is set. auto is that port, \
+         unless it is in use: then the node starts without it, and logs a warning. The image and the package use auto.";
+    LISTEN_KAFKA_EXTERNAL: OptionalPort = OptionalPort, "listen.kafka_external", default Some(&"off"),
+        resolved |config| config.listen.printed(&LISTEN_KAFKA_EXTERNAL, &config.listen.kafka_external),
         "Listen address of a second port for Kafka's clients that reach the nodes by other addresses, for example from \
          outside of their containers. The port is 29092 if only a host is set.";
 

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::log_copy::copy_log;
-use super::plan::NodePlan;
+use super::plan::{NodePlan, is_passed_to_nodes};
 use super::say;
 
 /// An event of a node, with the index of the node in the plan.
@@ -97,14 +97,8 @@ fn command(node: &NodePlan) -> io::Result<Command> {
         // Ctrl-C must reach this process only, which then stops the nodes gracefully.
         .process_group(0)
         .kill_on_drop(true);
-    // Environment variables with settings of a single node must not apply to all nodes. Secrets are no settings. The
-    // health check of the image needs the ready file.
     for (name, _) in env::vars_os() {
-        if name.to_str().is_some_and(|name| {
-            name.starts_with("FLOTILLA_")
-                && !name.starts_with("FLOTILLA_SECRET_")
-                && name != "FLOTILLA_NODE_READY_FILE"
-        }) {
+        if name.to_str().is_some_and(|name| !is_passed_to_nodes(name)) {
             command.env_remove(name);
         }
     }

@@ -1,15 +1,18 @@
 //! Starts, monitors and stops the nodes.
 
-use std::io::{self, Write};
-use std::path::PathBuf;
+use std::io;
 use std::time::Duration;
 
+use flotilla_cli::OutputFormat;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use super::addresses::Addresses;
 use super::child::{Child, Event};
+use super::error::DevError;
 use super::plan::Plan;
 use super::say;
+use super::topics_file::TopicsFile;
 use crate::node::StopSignals;
 
 /// Timeout for all nodes to stop before they are killed.
@@ -18,51 +21,17 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 const EVENTS_MAX: usize = 64;
 
-#[derive(Debug, thiserror::Error)]
-pub(super) enum DevError {
-    #[error("cannot start the async runtime")]
-    Runtime(#[source] io::Error),
-    #[error("cannot use {}", file.display())]
-    File {
-        file: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-    #[error(
-        "{} is in use by another `flotilla dev` process: stop that process, or choose another directory \
-         with --data-dir",
-        directory.display()
-    )]
-    InUse { directory: PathBuf },
-    #[error("--set expects SECTION.NAME=VALUE")]
-    SetSyntax,
-    #[error(
-        "{} contains a cluster of {found} nodes: give --nodes {found}, or choose another directory \
-         with --data-dir",
-        directory.display()
-    )]
-    OtherSize { directory: PathBuf, found: usize },
-    #[error(transparent)]
-    Authority(#[from] flotilla_net::DevAuthorityError),
-    #[error("cannot start {name}")]
-    Start {
-        name: String,
-        #[source]
-        source: io::Error,
-    },
-    #[error("{name} did not start: see its log in {}", log.display())]
-    NotReady { name: String, log: PathBuf },
-    #[error("all nodes have ended")]
-    NoneLeft,
-    #[error(
-        "some nodes did not stop in time and were killed; acknowledged records are not affected"
-    )]
-    Killed,
+/// What the user has asked for, apart from the nodes.
+pub(super) struct Options {
+    pub(super) restart: bool,
+    pub(super) topics: Option<TopicsFile>,
+    pub(super) format: OutputFormat,
 }
 
 pub(super) struct Cluster {
     plan: Plan,
-    restart: bool,
+    addresses: Addresses,
+    options: Options,
     nodes: Vec<NodeState>,
     /// Whether the line that reports the cluster as ready was printed.
     announced: bool,
@@ -78,12 +47,13 @@ enum NodeState {
 }
 
 impl Cluster {
-    pub(super) fn new(plan: Plan, restart: bool) -> Self {
+    pub(super) fn new(plan: Plan, addresses: Addresses, options: Options) -> Self {
         let (events, happened) = mpsc::channel(EVENTS_MAX);
         Self {
             nodes: plan.nodes.iter().map(|_| NodeState::Down).collect(),
             plan,
-            restart,
+            addresses,
+            options,
             announced: false,
             tasks: JoinSet::new(),
             events,
@@ -108,10 +78,13 @@ impl Cluster {
                 Some(event) = self.happened.recv() => event,
             };
             match event {
-                Event::Ready(index) => self.on_ready(index),
+                Event::Ready(index) => tokio::select! {
+                    () = stop_signals.stop() => return Ok(()),
+                    handled = self.on_ready(index) => handled?,
+                },
                 Event::Ended(index, ended) => {
                     self.on_ended(index, &ended)?;
-                    if self.restart {
+                    if self.options.restart {
                         tokio::time::sleep(RESTART_DELAY).await;
                         self.start(index)?;
                     }
@@ -132,7 +105,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn on_ready(&mut self, index: usize) {
+    async fn on_ready(&mut self, index: usize) -> Result<(), DevError> {
         let state = std::mem::replace(&mut self.nodes[index], NodeState::Down);
         if let NodeState::Starting(child) | NodeState::Ready(child) = state {
             self.nodes[index] = NodeState::Ready(child);
@@ -144,26 +117,15 @@ impl Cluster {
         if self.announced {
             say(&format!("{} is ready again", self.plan.nodes[index].name()));
         } else if all {
+            if let Some(topics) = &self.options.topics {
+                topics
+                    .apply(&self.plan, &self.addresses.bootstrap())
+                    .await?;
+            }
             self.announced = true;
-            let (bootstrap, http) = (self.plan.bootstrap(), self.plan.http());
-            let mut stdout = io::stdout().lock();
-            // The line is optional, so a closed stdout is not an error.
-            let _ = writeln!(stdout, "ready: bootstrap {bootstrap} http {http}");
-            let _ = stdout.flush();
-            let first = http.split(',').next().unwrap_or_default();
-            say(&format!("the console is at {first}/console"));
-            if let Some(authority) = self.plan.authority() {
-                say(&format!(
-                    "TLS is enabled: clients connect with --ca-file {}",
-                    authority.display()
-                ));
-            }
-            if !self.plan.asks_who_calls() {
-                say(
-                    "authentication is off: every client has full access; --set auth.enabled=on enables it",
-                );
-            }
+            self.addresses.announce(self.options.format);
         }
+        Ok(())
     }
 
     fn on_ended(
@@ -193,7 +155,7 @@ impl Cluster {
             .nodes
             .iter()
             .all(|node| matches!(node, NodeState::Down));
-        if none_left && !self.restart {
+        if none_left && !self.options.restart {
             return Err(DevError::NoneLeft);
         }
         Ok(())

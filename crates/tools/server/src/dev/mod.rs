@@ -9,25 +9,34 @@
 //!   D/node-1/       data          D/node-1.log   log          D/node-1.pid   while it runs
 //! ```
 
+mod addresses;
 mod child;
 mod cluster;
+mod error;
 mod log_copy;
 mod plan;
+mod ports;
+mod topics_file;
 
 use std::io;
+
+use flotilla_cli::OutputFormat;
 
 use crate::args::DevArgs;
 use crate::exit::ServerExit;
 use crate::node::StopSignals;
-use cluster::{Cluster, DevError};
+use cluster::{Cluster, Options};
+use error::DevError;
 use plan::Plan;
+use topics_file::TopicsFile;
 
-pub(crate) fn run(args: DevArgs) -> ServerExit {
-    match start(args) {
+pub(crate) fn run(args: DevArgs, format: OutputFormat) -> ServerExit {
+    match start(args, format) {
         Ok(()) => ServerExit::Stopped,
         Err(error) => {
             let exit = match error {
                 DevError::Killed => ServerExit::Interrupted,
+                DevError::InvalidTopics { .. } => ServerExit::Settings,
                 _ => ServerExit::CannotStart,
             };
             say(&format!("error: {:#}", anyhow::Error::new(error)));
@@ -36,16 +45,28 @@ pub(crate) fn run(args: DevArgs) -> ServerExit {
     }
 }
 
-fn start(args: DevArgs) -> Result<(), DevError> {
+fn start(args: DevArgs, format: OutputFormat) -> Result<(), DevError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(DevError::Runtime)?;
     let ended = runtime.block_on(async {
         let stop_signals = StopSignals::listen(args.supervised).map_err(DevError::Runtime)?;
+        let topics = match args.topics.clone() {
+            Some(file) => Some(TopicsFile::check(file).await?),
+            None => None,
+        };
         let plan = Plan::make(&args)?;
         plan.write()?;
-        Cluster::new(plan, args.restart).run(stop_signals).await
+        let addresses = plan.addresses()?;
+        let options = Options {
+            restart: args.restart,
+            topics,
+            format,
+        };
+        Cluster::new(plan, addresses, options)
+            .run(stop_signals)
+            .await
     });
     runtime.shutdown_background();
     ended

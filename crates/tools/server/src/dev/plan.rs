@@ -2,10 +2,8 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::net::TcpListener;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use flotilla_broker::{Clock, SystemClock};
@@ -14,25 +12,20 @@ use flotilla_storage::lock_directory;
 use flotilla_types::NodeId;
 use toml::{Table, Value};
 
-use super::cluster::DevError;
-use super::say;
+use super::addresses::Addresses;
+use super::error::DevError;
+use super::ports::{NodePorts, OptionalPorts, PORT_STEP, Reservations};
 use crate::args::DevArgs;
-use crate::config::settings::{
-    ARCHIVE_URL, AUTH_ENABLED, LISTEN_CONNECT, LISTEN_KAFKA, LISTEN_KAFKA_EXTERNAL,
-};
+use crate::config::settings::{ARCHIVE_URL, LISTEN_CONNECT, LISTEN_KAFKA, LISTEN_KAFKA_EXTERNAL};
+use crate::config::{self, Sources};
 
 const HOST: &str = "127.0.0.1";
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(90 * 86_400);
-/// Distance between the first ports of two consecutive nodes.
-const PORT_STEP: u16 = 10;
-/// Distance between the first port of a node and its port for Kafka Connect's REST interface, which is 8083 on the first
-/// node by default.
-const CONNECT_DISTANCE: u16 = 683;
-/// The same for the port for Kafka's clients, which is 9092 on the first node by default.
-const KAFKA_DISTANCE: u16 = 1_692;
+const LOCAL_PAGES: &str =
+    "http://localhost:*,http://127.0.0.1:*,http://[::1]:*,https://localhost:*";
 
 /// The cluster to run.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Plan {
     pub(super) nodes: Vec<NodePlan>,
     directory: PathBuf,
@@ -40,7 +33,8 @@ pub(super) struct Plan {
     /// The certificate authority that clients must trust, if TLS is enabled.
     authority: Option<PathBuf>,
     /// Prevents another `flotilla dev` process from using the directory.
-    _lock: Arc<File>,
+    _lock: File,
+    reservations: Reservations,
 }
 
 /// One node of the cluster.
@@ -48,12 +42,7 @@ pub(super) struct Plan {
 pub(super) struct NodePlan {
     /// From 1.
     pub(super) id: u16,
-    /// The first of its four consecutive ports.
-    port: u16,
-    /// The port of Kafka Connect's REST interface, unless another process uses it.
-    connect_port: Option<u16>,
-    /// The port for Kafka's clients, unless another process uses it.
-    kafka_port: Option<u16>,
+    ports: NodePorts,
     directory: PathBuf,
     certificate: Option<KeyFiles>,
 }
@@ -74,23 +63,18 @@ impl Plan {
             })
             .collect::<Option<_>>()
             .ok_or(DevError::SetSyntax)?;
-        let node = |id: u16| NodePlan {
-            id,
-            port: args.base_port + PORT_STEP * (id - 1),
-            connect_port: None,
-            kafka_port: None,
-            directory: directory.clone(),
-            certificate: None,
-        };
         let mut plan = Self {
-            nodes: (1..=args.nodes).map(node).collect(),
+            nodes: Vec::new(),
             settings,
             authority: None,
-            _lock: Arc::new(lock(&directory)?),
+            _lock: lock(&directory)?,
+            reservations: Reservations::default(),
             directory,
         };
-        plan.refuse_other_size()?;
-        plan.find_kafka_ports();
+        plan.refuse_other_size(args.nodes)?;
+        for id in 1..=args.nodes {
+            plan.add_node(id, args.base_port)?;
+        }
         if let Some(given) = &args.archive {
             let url = plan.archive_url(given.as_deref())?;
             plan.settings.push((ARCHIVE_URL.key.to_owned(), url));
@@ -114,20 +98,22 @@ impl Plan {
         }
     }
 
-    /// Other programs use ports 8083 and 9092 too, above all Kafka itself. The cluster works without these interfaces.
-    fn find_kafka_ports(&mut self) {
-        let is_unset = |setting: &str| self.settings.iter().all(|(key, _)| key != setting);
-        let (finds_connect, finds_kafka) =
-            (is_unset(LISTEN_CONNECT.key), is_unset(LISTEN_KAFKA.key));
-        for node in &mut self.nodes {
-            if finds_connect {
-                node.connect_port =
-                    node.find_port(CONNECT_DISTANCE, "Kafka Connect's REST interface");
-            }
-            if finds_kafka {
-                node.kafka_port = node.find_port(KAFKA_DISTANCE, "Kafka's clients");
-            }
-        }
+    fn add_node(&mut self, id: u16, base_port: u16) -> Result<(), DevError> {
+        let wanted = OptionalPorts {
+            connect: self.setting(LISTEN_CONNECT.key).is_none(),
+            kafka: self.setting(LISTEN_KAFKA.key).is_none(),
+        };
+        let ports = match base_port {
+            0 => NodePorts::free(wanted, &mut self.reservations).map_err(DevError::FreePorts)?,
+            _ => NodePorts::from_first(base_port + PORT_STEP * (id - 1), wanted, &node_name(id)),
+        };
+        self.nodes.push(NodePlan {
+            id,
+            ports,
+            directory: self.directory.clone(),
+            certificate: None,
+        });
+        Ok(())
     }
 
     /// Issues a new certificate for each node. This happens at each start.
@@ -155,40 +141,56 @@ impl Plan {
         self.authority.as_deref()
     }
 
-    /// Whether authentication is enabled.
-    pub(super) fn asks_who_calls(&self) -> bool {
-        let is_on = |value: &str| matches!(value, "on" | "true");
-        let mut settings = self.settings.iter();
-        settings.any(|(key, value)| key == AUTH_ENABLED.key && is_on(value))
+    /// The last value that `--set` gives this key.
+    pub(super) fn setting(&self, key: &str) -> Option<&str> {
+        let found = self.settings.iter().rfind(|(given, _)| given == key);
+        found.map(|(_, value)| value.as_str())
     }
 
-    /// The addresses for gRPC clients, as `host:port,..`.
-    pub(super) fn bootstrap(&self) -> String {
-        join(self.nodes.iter().map(|node| address(node.client_port())))
-    }
-
-    /// The HTTP addresses, in the same order.
-    pub(super) fn http(&self) -> String {
-        let scheme = match self.authority {
-            Some(_) => "https",
-            None => "http",
-        };
-        join(
-            self.nodes
-                .iter()
-                .map(|node| format!("{scheme}://{}", address(node.http_port()))),
-        )
+    /// Reads the settings files as the nodes will, so that the addresses include those of `--set`.
+    pub(super) fn addresses(&self) -> Result<Addresses, DevError> {
+        let mut configs = Vec::new();
+        for node in &self.nodes {
+            let mut sources = Sources {
+                file: Some(node.settings_file()),
+                environment: config::environment_of_process(),
+                ..Sources::default()
+            };
+            sources
+                .environment
+                .retain(|(name, _)| is_passed_to_nodes(name));
+            let loaded = config::load(&sources).map_err(|source| DevError::Settings {
+                name: node.name(),
+                source: Box::new(source),
+            })?;
+            configs.push(loaded.config);
+        }
+        Ok(Addresses::new(
+            &configs,
+            self.directory.clone(),
+            self.authority.clone(),
+        ))
     }
 
     /// Writes the settings of every node.
     pub(super) fn write(&self) -> Result<(), DevError> {
         self.write_secret_key()?;
+        let secrets = self.secrets_directory();
+        fs::create_dir_all(&secrets).map_err(|source| DevError::File {
+            file: secrets,
+            source,
+        })?;
         for node in &self.nodes {
             let file = node.settings_file();
             fs::write(&file, self.settings_of(node).to_string())
                 .map_err(|source| DevError::File { file, source })?;
         }
         Ok(())
+    }
+
+    /// The same for all nodes.
+    fn secrets_directory(&self) -> PathBuf {
+        self.directory.join("secrets")
     }
 
     fn secret_key_file(&self) -> PathBuf {
@@ -216,8 +218,8 @@ impl Plan {
         let nodes = self.nodes.iter().map(|node| {
             let mut entry = Table::new();
             entry.insert("id".to_owned(), integer(node.id));
-            entry.insert("peer".to_owned(), address(node.peer_port()).into());
-            entry.insert("client".to_owned(), address(node.client_port()).into());
+            entry.insert("peer".to_owned(), address(node.ports.peer).into());
+            entry.insert("client".to_owned(), address(node.ports.client).into());
             Value::Table(entry)
         });
         let data = node.data_directory().display().to_string();
@@ -234,24 +236,24 @@ impl Plan {
         set("node", "data_dir", data.into());
         set("cluster", "name", "dev".into());
         set("cluster", "nodes", Value::Array(nodes.collect()));
-        set("listen", "client", integer(node.client_port()));
-        set("listen", "peer", integer(node.peer_port()));
-        set("listen", "http", integer(node.http_port()));
-        set("listen", "text", integer(node.text_port()));
+        set("listen", "client", integer(node.ports.client));
+        set("listen", "peer", integer(node.ports.peer));
+        set("listen", "http", integer(node.ports.http));
+        set("listen", "text", integer(node.ports.text));
         set(
             "listen",
             "connect",
-            node.connect_port.map_or_else(|| "off".into(), integer),
+            node.ports.connect.map_or_else(|| "off".into(), integer),
         );
         set(
             "listen",
             "kafka",
-            node.kafka_port.map_or_else(|| "off".into(), integer),
+            node.ports.kafka.map_or_else(|| "off".into(), integer),
         );
-        // Endpoints on this machine are what a developer has.
+        // Endpoints and pages on this machine are what a developer has.
         set("outbound", "allowed_networks", "127.0.0.0/8,::1".into());
-        // The same secrets for all nodes.
-        let secrets = self.directory.join("secrets").display().to_string();
+        set("http", "allowed_origins", LOCAL_PAGES.into());
+        let secrets = self.secrets_directory().display().to_string();
         set("secrets", "directory", secrets.into());
         set(
             "secrets",
@@ -273,11 +275,10 @@ impl Plan {
     }
 
     /// Refuses a different number of nodes, because the initial nodes of a cluster cannot change.
-    fn refuse_other_size(&self) -> Result<(), DevError> {
-        let there =
-            (1..=u16::MAX).take_while(|id| self.directory.join(format!("node-{id}")).is_dir());
+    fn refuse_other_size(&self, wanted: u16) -> Result<(), DevError> {
+        let there = (1..=u16::MAX).take_while(|id| self.directory.join(node_name(*id)).is_dir());
         let found = there.count();
-        if found == 0 || found == self.nodes.len() {
+        if found == 0 || found == usize::from(wanted) {
             return Ok(());
         }
         Err(DevError::OtherSize {
@@ -289,7 +290,7 @@ impl Plan {
 
 impl NodePlan {
     pub(super) fn name(&self) -> String {
-        format!("node-{}", self.id)
+        node_name(self.id)
     }
 
     /// The nodes cannot share a port for Kafka's clients or tools, so a given port is that of the first node.
@@ -304,19 +305,6 @@ impl NodePlan {
         let first = first.filter(|port| *port > 0 && keys.contains(&key));
         let own = first.and_then(|port| port.checked_add(PORT_STEP * (self.id - 1)));
         own.map_or_else(|| value.to_owned(), |port| format!("{host}{port}"))
-    }
-
-    /// The port at this distance from the first one, unless it is in use.
-    fn find_port(&self, distance: u16, interface: &str) -> Option<u16> {
-        let port = self.port.checked_add(distance)?;
-        if TcpListener::bind((HOST, port)).is_ok() {
-            return Some(port);
-        }
-        say(&format!(
-            "warning: port {port} is in use, so {} does not serve {interface}; the other ports are not affected",
-            self.name()
-        ));
-        None
     }
 
     pub(super) fn settings_file(&self) -> PathBuf {
@@ -338,22 +326,18 @@ impl NodePlan {
     fn file(&self, extension: &str) -> PathBuf {
         self.directory.join(format!("{}.{extension}", self.name()))
     }
+}
 
-    fn client_port(&self) -> u16 {
-        self.port
-    }
+/// Environment variables with settings of a single node must not apply to all nodes. Secrets are no settings. The health
+/// check of the image needs the ready file.
+pub(super) fn is_passed_to_nodes(variable: &str) -> bool {
+    !variable.starts_with("FLOTILLA_")
+        || variable.starts_with("FLOTILLA_SECRET_")
+        || variable == "FLOTILLA_NODE_READY_FILE"
+}
 
-    fn peer_port(&self) -> u16 {
-        self.port + 1
-    }
-
-    fn http_port(&self) -> u16 {
-        self.port + 2
-    }
-
-    fn text_port(&self) -> u16 {
-        self.port + 3
-    }
+fn node_name(id: u16) -> String {
+    format!("node-{id}")
 }
 
 fn lock(directory: &Path) -> Result<File, DevError> {
@@ -382,17 +366,15 @@ fn integer(number: u16) -> Value {
     Value::Integer(number.into())
 }
 
-fn join(parts: impl Iterator<Item = String>) -> String {
-    parts.collect::<Vec<_>>().join(",")
-}
-
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use clap::Parser;
 
     use super::*;
     use crate::args::{Arguments, Command};
-    use crate::config::{self, Sources};
+    use crate::dev::ports::CONNECT_DISTANCE;
 
     fn plan(directory: &Path, more: &[&str]) -> Result<Plan, DevError> {
         let directory = directory.to_str().unwrap();
@@ -409,15 +391,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let more = ["--base-port", "17400", "--set", "raft.heartbeat_ms=50"];
         let plan = plan(directory.path(), &more).unwrap();
+        plan.write().unwrap();
         assert_eq!(
-            plan.bootstrap(),
+            plan.addresses().unwrap().bootstrap(),
             "127.0.0.1:17400,127.0.0.1:17410,127.0.0.1:17420"
         );
-        assert!(
-            plan.http()
-                .starts_with("http://127.0.0.1:17402,http://127.0.0.1:17412,")
-        );
-        plan.write().unwrap();
         for node in &plan.nodes {
             let sources = Sources {
                 file: Some(node.settings_file()),
@@ -427,11 +405,14 @@ mod tests {
             assert_eq!(config.node.get(), u64::from(node.id));
             assert_eq!(config.cluster.nodes.len(), 3);
             assert_eq!(config.listen.peer.port, 17_401 + 10 * (node.id - 1));
-            assert_eq!(config.addresses.client, format!("127.0.0.1:{}", node.port));
+            assert_eq!(
+                config.addresses.client,
+                format!("127.0.0.1:{}", node.ports.client)
+            );
             let connect = config.listen.connect.map(|address| address.port);
-            assert_eq!(connect, node.connect_port);
+            assert_eq!(connect, node.ports.connect);
             let kafka = config.listen.kafka.map(|address| address.port);
-            assert_eq!(kafka, node.kafka_port);
+            assert_eq!(kafka, node.ports.kafka);
             assert!(config.storage.data_dir.is_absolute());
             assert_eq!(config.raft.heartbeat_ms, 50);
         }
@@ -446,7 +427,7 @@ mod tests {
         let more = ["--nodes", "2", "--base-port", &base];
         let ports = |more: &[&str]| {
             let plan = plan(directory.path(), more).unwrap();
-            let ports = plan.nodes.iter().map(|node| node.connect_port);
+            let ports = plan.nodes.iter().map(|node| node.ports.connect);
             ports.collect::<Vec<_>>()
         };
         assert_eq!(ports(&more)[0], None);

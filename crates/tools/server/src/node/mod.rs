@@ -72,7 +72,9 @@ pub(crate) async fn run(
     let keyring = config.tls.load(config.node)?;
     let keyring = keyring.as_ref();
     let status = Arc::new(Status::new(config));
-    let ports = Ports::reserve(&config.listen, &status.own_conditions).await?;
+    let mut config = config.clone();
+    let ports = Ports::reserve(&mut config.listen, &status.own_conditions).await?;
+    let config = &config;
     let last = CancellationToken::new();
     let tasks = watch_process(config, &status, &last);
     let authenticator = Arc::new(callers::BrokerAuthenticator::default());
@@ -105,7 +107,8 @@ pub(crate) async fn run(
         observation.monitor,
         serving.clone(),
     );
-    let text_backend = Arc::new(ClientBackend::new(callers.clone()));
+    let keeps_records = Box::new(node.broker().new_defaults_test());
+    let text_backend = Arc::new(ClientBackend::new(callers.clone(), keeps_records));
     let text = TextServer::new(config.text.clone(), text_backend);
     let text_security = security(keyring, PortKind::Text);
     tasks.spawn(text.serve(ports.text.listen()?, text_security, serving.clone()));

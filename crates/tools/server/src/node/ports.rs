@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use flotilla_kafka::KafkaListener;
 use flotilla_net::{Conditions, Port};
+use flotilla_types::ErrorChain;
 use tokio::net::{TcpSocket, lookup_host};
 
 use super::error::NodeError;
@@ -38,8 +39,9 @@ struct PortName {
 }
 
 impl Ports {
+    /// Removes the automatic ports that are in use from `listen`.
     pub(super) async fn reserve(
-        listen: &ListenConfig,
+        listen: &mut ListenConfig,
         conditions: &Conditions,
     ) -> Result<Self, NodeError> {
         let reserve = |address: &HostPort, setting, flag| {
@@ -55,23 +57,42 @@ impl Ports {
             peer: reserve(&listen.peer, "listen.peer", "listen-peer").await?,
             http: reserve(&listen.http, "listen.http", "listen-http").await?,
             text: reserve(&listen.text, "listen.text", "set listen.text=PORT").await?,
-            connect: match &listen.connect {
-                Some(address) => {
-                    let flag = "set listen.connect=PORT";
-                    Some(reserve(address, "listen.connect", flag).await?)
-                }
-                None => None,
-            },
+            connect: None,
             kafka: Vec::new(),
         };
-        if let Some(address) = &listen.kafka {
-            let port = reserve(address, "listen.kafka", "set listen.kafka=PORT").await?;
-            ports.kafka.push((KafkaListener::Main, port));
-        }
-        if let Some(address) = &listen.kafka_external {
-            let flag = "set listen.kafka_external=PORT";
-            let port = reserve(address, "listen.kafka_external", flag).await?;
-            ports.kafka.push((KafkaListener::External, port));
+        let mut optional = [
+            (
+                &mut listen.connect,
+                "listen.connect",
+                "set listen.connect=PORT",
+                None,
+            ),
+            (
+                &mut listen.kafka,
+                "listen.kafka",
+                "set listen.kafka=PORT",
+                Some(KafkaListener::Main),
+            ),
+            (
+                &mut listen.kafka_external,
+                "listen.kafka_external",
+                "set listen.kafka_external=PORT",
+                Some(KafkaListener::External),
+            ),
+        ];
+        // Automatic ports yield to the others.
+        optional.sort_by_key(|(_, setting, ..)| listen.automatic.contains(setting));
+        for (chosen, setting, flag, listener) in optional {
+            let Some(address) = chosen else { continue };
+            match (reserve(address, setting, flag).await, listener) {
+                (Ok(port), Some(listener)) => ports.kafka.push((listener, port)),
+                (Ok(port), None) => ports.connect = Some(port),
+                (Err(error), _) if listen.automatic.contains(&setting) => {
+                    tracing::warn!("the node starts without {setting}: {}", ErrorChain(&error));
+                    *chosen = None;
+                }
+                (Err(error), _) => return Err(error),
+            }
         }
         Ok(ports)
     }
@@ -98,8 +119,9 @@ impl ReservedPort {
     pub(super) fn listen(self) -> Result<Port, NodeError> {
         let listener = self
             .socket
-            .listen(BACKLOG)
-            .map_err(|error| self.name.refused(error))?;
+            .set_reuseaddr(true)
+            .and_then(|()| self.socket.listen(BACKLOG));
+        let listener = listener.map_err(|error| self.name.refused(error))?;
         tracing::info!(address = %self.name.address, port = self.name.setting, "listening");
         let port = Port::new(listener, self.name.setting, self.conditions);
         let is_for_peers = self.name.setting == settings::LISTEN_PEER.key;
@@ -144,6 +166,8 @@ async fn bind(address: &HostPort) -> io::Result<TcpSocket> {
     // Connections of the previous process can still be in the state TIME_WAIT.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
+    // With this option, another process could bind the port until this one listens.
+    socket.set_reuseaddr(false)?;
     Ok(socket)
 }
 
@@ -188,6 +212,15 @@ mod tests {
         assert!(tokio::net::TcpStream::connect(address).await.is_err());
         let _listener = reserved.listen().unwrap();
         assert!(tokio::net::TcpStream::connect(address).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn reserved_port_cannot_be_taken() {
+        let reserved = ReservedPort::new(listen(0), Conditions::default())
+            .await
+            .unwrap();
+        let address = reserved.socket.local_addr().unwrap();
+        assert!(TcpListener::bind(address).await.is_err());
     }
 
     #[tokio::test]

@@ -14,8 +14,15 @@ use tokio::task::spawn_blocking;
 use super::status::Status;
 
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+/// Tests of applications wait for the first update, so the checks before it begin sooner.
+const FIRST_DELAY: Duration = Duration::from_millis(10);
 
 pub(super) async fn update_while_ready(path: PathBuf, status: Arc<Status>) {
+    let mut delay = FIRST_DELAY;
+    while !status.is_ready() {
+        tokio::time::sleep(delay).await;
+        delay = UPDATE_INTERVAL.min(delay + delay / 8);
+    }
     let mut has_failed = false;
     loop {
         if status.is_ready() {
