@@ -1,7 +1,7 @@
 import { type Bodies, get, path, withQuery, write } from './call';
 import { POLL_MS, polled, polledList } from './queries';
 
-export type Connector = Bodies['ConnectorBody'];
+export type Connector = Bodies['Connector'];
 
 const urlOf = (name: string) => path`/v1/connectors/${name}`;
 

@@ -139,7 +139,8 @@ export interface components {
             duplicate: boolean;
             records: components["schemas"]["PublishedBody"][];
         };
-        ConnectorBody: {
+        /** ConnectorBody */
+        Connector: {
             changes?: components["schemas"]["ChangesBody"] | null;
             config: {
                 [key: string]: string;
@@ -153,7 +154,7 @@ export interface components {
             lag_bytes?: number | null;
             /** Format: double */
             lag_seconds?: number | null;
-            last_verification?: components["schemas"]["VerificationBody"] | null;
+            last_verification?: components["schemas"]["Verification"] | null;
             name: string;
             /** Format: int64 */
             node?: number | null;
@@ -180,7 +181,7 @@ export interface components {
             result: string;
         };
         ConnectorsBody: {
-            connectors: components["schemas"]["ConnectorBody"][];
+            connectors: components["schemas"]["Connector"][];
             next?: string | null;
         };
         CopyAgainBody: {
@@ -266,7 +267,7 @@ export interface components {
             truncated: boolean;
         };
         FoundVerificationBody: {
-            verification?: components["schemas"]["VerificationBody"] | null;
+            verification?: components["schemas"]["Verification"] | null;
         };
         GraphBody: {
             edges: components["schemas"]["EdgeBody"][];
@@ -309,7 +310,8 @@ export interface components {
             times_ms: number[];
             truncated: boolean;
         };
-        InstanceBody: {
+        /** InstanceBody */
+        Instance: {
             address: string;
             check?: string;
             endpoints: string[];
@@ -444,9 +446,10 @@ export interface components {
             value?: unknown;
             value_base64?: string | null;
         };
-        NewScheduledBody: components["schemas"]["ScheduledBody"] & {
+        NewScheduledBody: components["schemas"]["ScheduledMessage"] & {
             duplicate: boolean;
             id: string;
+            warnings?: string[] | null;
         };
         NewSubscriptionBody: {
             config?: {
@@ -510,7 +513,8 @@ export interface components {
             outcomes: components["schemas"]["OutcomeBody"][];
             published: number;
         };
-        OwnerBody: {
+        /** OwnerBody */
+        Owner: {
             owner: string;
         };
         PartitionBody: {
@@ -588,6 +592,7 @@ export interface components {
             /** Format: int32 */
             partition: number;
             topic: string;
+            warnings?: string[] | null;
         };
         QuotaBody: {
             limits: {
@@ -753,7 +758,19 @@ export interface components {
         RulesBody: {
             rules: string[];
         };
-        ScheduledBody: {
+        ScheduledHeaderBody: {
+            key: string;
+            value?: string | null;
+            value_base64?: string | null;
+        };
+        ScheduledListBody: {
+            messages: components["schemas"]["ScheduledMessage"][];
+            next_page?: string | null;
+            /** Format: int64 */
+            waiting: number;
+        };
+        /** ScheduledBody */
+        ScheduledMessage: {
             due?: string | null;
             key?: string | null;
             key_base64?: string | null;
@@ -761,17 +778,6 @@ export interface components {
             message_id?: string | null;
             scheduled_id: string;
             topic: string;
-        };
-        ScheduledHeaderBody: {
-            key: string;
-            value?: string | null;
-            value_base64?: string | null;
-        };
-        ScheduledListBody: {
-            messages: components["schemas"]["ScheduledBody"][];
-            next_page?: string | null;
-            /** Format: int64 */
-            waiting: number;
         };
         SchemaBody: {
             created_at?: string | null;
@@ -811,7 +817,7 @@ export interface components {
             values: (number | null)[];
         };
         ServiceBody: {
-            instances: components["schemas"]["InstanceBody"][];
+            instances: components["schemas"]["Instance"][];
             since?: string | null;
             status: string;
             type: string;
@@ -872,7 +878,8 @@ export interface components {
             kind: string;
             name: string;
         };
-        SubscriptionBody: {
+        /** SubscriptionBody */
+        Subscription: {
             /** Format: double */
             caught_up_in_seconds?: number | null;
             config: {
@@ -923,7 +930,7 @@ export interface components {
         };
         SubscriptionsBody: {
             next?: string | null;
-            subscriptions: components["schemas"]["SubscriptionBody"][];
+            subscriptions: components["schemas"]["Subscription"][];
         };
         TableCopyBody: {
             /** Format: double */
@@ -967,7 +974,8 @@ export interface components {
             status?: number | null;
             subscription?: string | null;
         };
-        TopicBody: {
+        /** TopicBody */
+        Topic: {
             config: {
                 [key: string]: string;
             };
@@ -1036,7 +1044,8 @@ export interface components {
             next?: string | null;
             transactions: components["schemas"]["TransactionLine"][];
         };
-        VerificationBody: {
+        /** VerificationBody */
+        Verification: {
             automatic: boolean;
             counts: components["schemas"]["VerificationCountsBody"];
             detail: string;

@@ -1,7 +1,7 @@
 import { type Bodies, get, path, write } from './call';
 import { POLL_MS, polled } from './queries';
 
-export type Scheduled = Bodies['ScheduledBody'];
+export type Scheduled = Bodies['ScheduledMessage'];
 
 export const scheduledQuery = polled(
   get<Bodies['ScheduledListBody']>('/v1/scheduled', { limit: 1_000 }),

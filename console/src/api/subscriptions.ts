@@ -1,7 +1,7 @@
 import { type Bodies, get, path, write } from './call';
 import { POLL_MS, polled, polledList } from './queries';
 
-export type Subscription = Bodies['SubscriptionBody'];
+export type Subscription = Bodies['Subscription'];
 
 const urlOf = (name: string) => path`/v1/subscriptions/${name}`;
 

@@ -1,7 +1,7 @@
 import { type Bodies, type Call, get, path, withQuery, write } from './call';
 import { POLL_MS, polled, polledList } from './queries';
 
-export type Topic = Bodies['TopicBody'];
+export type Topic = Bodies['Topic'];
 export type Schema = Bodies['SchemaBody'];
 
 export const isInternal = (topic: string) => topic.startsWith('_flotilla.');

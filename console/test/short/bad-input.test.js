@@ -78,7 +78,7 @@ describe('bad input', () => {
       lease_ms: 600_000,
     });
     const page = await suite.open(t, `/groups/${encodeURIComponent(MARKUP + CONTROLS)}`);
-    await shows(page, 'INVALID_GROUP_ID');
+    await shows(page, 'UNKNOWN_GROUP');
     assert.equal(await page.getByRole('heading', { level: 1 }).innerText(), MARKUP + ESCAPED_CONTROLS);
 
     await goTo(page, '/services/mail');

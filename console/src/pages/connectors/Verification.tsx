@@ -56,7 +56,7 @@ export function Verification({ name }: { name: string }) {
   );
 }
 
-function Result({ verification }: { verification: Bodies['VerificationBody'] }) {
+function Result({ verification }: { verification: Bodies['Verification'] }) {
   const { outcome, detail, tables, tables_omitted: omitted } = verification;
   const differences = tables.flatMap(({ table, differences }) =>
     differences.map((one) => ({ ...one, table })),
