@@ -11,6 +11,7 @@
 //! This crate knows neither the formats of the files nor the protocol of the socket. Only Linux has the system calls.
 
 mod checksum;
+mod error;
 mod part;
 mod pipe;
 mod slots;
@@ -21,6 +22,7 @@ mod transfer;
 mod transfer_test;
 
 pub use checksum::crc32c_append;
+pub use error::TransferError;
 pub use part::{FileBytes, LentFile, Part};
 pub use pipe::Pipe;
-pub use transfer::{Transfer, TransferError};
+pub use transfer::Transfer;

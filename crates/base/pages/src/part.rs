@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::TransferError;
 use crate::slots::{Slot, Slots};
 
 /// A receiver that stalls keeps the files of its message open.
@@ -33,7 +34,7 @@ pub struct FileBytes {
     pub checksum_before: u32,
     pub checksum: u32,
     /// Called if the bytes are damaged or cannot be read. It may block.
-    pub on_fault: Box<dyn Fn() + Send + Sync>,
+    pub on_fault: Box<dyn Fn(&TransferError) + Send + Sync>,
 }
 
 impl Part {

@@ -7,19 +7,10 @@ use std::os::unix::fs::FileExt;
 
 use bytes::{Buf, Bytes};
 
-use crate::{FileBytes, Part, Pipe, crc32c_append};
+use crate::{FileBytes, Part, Pipe, TransferError, crc32c_append};
 
 /// Bytes are verified in steps that stay in the cache of the processor.
 const STEP_BYTES: usize = 128 << 10;
-
-/// Why a message cannot be completed.
-#[derive(Debug, thiserror::Error)]
-pub enum TransferError {
-    #[error("stored records do not match their checksum")]
-    Checksum,
-    #[error("stored records cannot be read")]
-    Io(#[from] io::Error),
-}
 
 #[derive(Debug)]
 pub struct Transfer {
@@ -71,7 +62,7 @@ impl Transfer {
                 Err(TransferError::Io(error))
                     if error.kind() == ErrorKind::WouldBlock && self.has_queued() => {}
                 Err(error) => {
-                    (bytes.on_fault)();
+                    (bytes.on_fault)(&error);
                     return Err(error);
                 }
             }

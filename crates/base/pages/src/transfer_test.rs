@@ -37,7 +37,7 @@ fn message() -> Message {
             range: range.start as u64..range.end as u64,
             checksum_before: 9,
             checksum: crc32c::crc32c_append(9, &stored[range]),
-            on_fault: Box::new(move || {
+            on_fault: Box::new(move |_| {
                 faults.fetch_add(1, Ordering::Relaxed);
             }),
         }));

@@ -4,12 +4,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_pages::{FileBytes, LentFile};
+use flotilla_pages::{FileBytes, LentFile, TransferError};
 use flotilla_types::LogIndex;
 
 use crate::engine::Engine;
 use crate::entry::EntryKind;
 use crate::error::StorageError;
+use crate::life::Life;
 use crate::located::{LENT_BYTES_MIN, Located};
 use crate::read::{self, Amount, OpenSegment};
 use crate::sealed::SealedLog;
@@ -94,6 +95,31 @@ fn prefetch(engine: &Engine, sealed: &SealedLog, read: Range<LogIndex>) {
     }
 }
 
+fn report_fault(
+    engine: &Engine,
+    sealed: &SealedLog,
+    life: Life,
+    index: LogIndex,
+    fault: &TransferError,
+) {
+    // RocksDB can have an intact copy of the block in its cache. A read would then find nothing, and each fetch would fail again.
+    if matches!(fault, TransferError::Checksum) && sealed.piece_at(index).is_some() {
+        let damage = StorageError::DamagedEntry {
+            group: sealed.group,
+            index,
+            source: Arc::new(TransferError::Checksum),
+        };
+        return engine.note_damage(sealed, life, &damage);
+    }
+    // An ordinary read reports the damage, if there is any.
+    drop(read::read(
+        engine,
+        sealed,
+        index..index.next(),
+        Amount::AtMost(0),
+    ));
+}
+
 impl LentEntry {
     pub fn payload_bytes(&self) -> usize {
         self.head.len() + self.rest.as_ref().map_or(0, FileBytes::size)
@@ -116,15 +142,9 @@ impl Lender<'_> {
         }
         let engine = Arc::clone(self.engine);
         let sealed = Arc::clone(self.sealed);
-        // An ordinary read reports the damage, and its caller gets the error.
-        let on_fault = move || {
-            drop(read::read(
-                &engine,
-                &sealed,
-                index..index.next(),
-                Amount::AtMost(0),
-            ))
-        };
+        let life = sealed.life();
+        let on_fault =
+            move |fault: &TransferError| report_fault(&engine, &sealed, life, index, fault);
         Some(LentEntry {
             index,
             kind: head.kind,

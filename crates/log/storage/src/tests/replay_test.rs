@@ -144,9 +144,9 @@ fn bit_that_flips_after_lending_ends_the_transfer_and_is_reported() {
     let rig = rig();
     write(&rig, [LARGE; 8]);
     seal_all(&rig);
-    // RocksDB caches the first and the last block of a new segment, and reads those without meeting the damage.
-    let lent = rig.group(GROUP).lend(from(1), 1).unwrap().remove(0);
-    flip(&segment_file(&rig), LARGE as u64 + 100_000);
+    // RocksDB has the first block of a new segment in its cache, and would not meet the damage.
+    let lent = rig.group(GROUP).lend(from(0), 1).unwrap().remove(0);
+    flip(&segment_file(&rig), 100_000);
     assert!(matches!(receive(lent), Err(TransferError::Checksum)));
     assert_eq!(rig.storage().damaged_groups(), [RaftGroupId::new(GROUP)]);
 }
