@@ -10,7 +10,6 @@ use crate::limits::{
     PAUSE_AFTER_MS_MAX, RETRY_DELAY_MS_MAX, SECRETS_PER_SUBSCRIPTION_MAX,
     SUBSCRIPTION_IN_FLIGHT_MAX,
 };
-use crate::units::read_millis;
 use crate::{DeliveryOrder, FixedHeader, MessageFormat, RetryPolicy, SubscriptionSecret};
 
 const OFF: &str = "off";
@@ -151,15 +150,12 @@ fn number(text: &str, max: u32) -> Option<u32> {
 }
 
 fn millis(text: &str, max: u32) -> Option<Duration> {
-    let millis = read_millis(text)?;
-    (1..=max.into())
-        .contains(&millis)
-        .then(|| Duration::from_millis(millis))
+    number(text, max).map(|millis| Duration::from_millis(millis.into()))
 }
 
 /// A fixed delay, which may be 0.
 fn delay(text: &str) -> Option<Duration> {
-    if read_millis(text) == Some(0) {
+    if text == "0" {
         Some(Duration::ZERO)
     } else {
         millis(text, RETRY_DELAY_MS_MAX)

@@ -1,30 +1,14 @@
 //! The spellings of topic settings. `retention_ms=604800000` can be written as `retention_ms=7d`, as `retention=7d`, and with
 //! Kafka's name, `retention.ms=7d`.
-//!
-//! Only the exact form is replicated, because nodes of an earlier release know no other. This module does not check keys and
-//! ranges: what it does not know is left as it is.
 
 use std::collections::BTreeMap;
 
+use crate::spelling::{self, MILLIS, SpellingError, has_unit};
 use crate::units::{UnitError, parse_bytes, parse_duration, whole_number};
 use crate::{KafkaSetting, LocalRetention, TopicConfig};
 
-const MILLIS: &str = "_ms";
 const FOREVER: &str = "forever";
 const UNLIMITED: &str = "-1";
-
-/// Why settings have no exact form.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SpellingError {
-    #[error("{name} cannot be {value:?}: {expected}")]
-    Unit {
-        name: String,
-        value: String,
-        expected: UnitError,
-    },
-    #[error("{first} and {second} are the same setting: remove one")]
-    Twice { first: String, second: String },
-}
 
 /// The keys of Flotilla's own settings.
 pub fn own_keys() -> impl Iterator<Item = &'static str> + Clone {
@@ -35,24 +19,7 @@ pub fn own_keys() -> impl Iterator<Item = &'static str> + Clone {
 pub fn exact_settings(
     written: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, SpellingError> {
-    let mut names = BTreeMap::new();
-    let mut settings = BTreeMap::new();
-    for (name, value) in written {
-        let key = exact_key(name);
-        if let Some(first) = names.insert(key.clone(), name) {
-            return Err(SpellingError::Twice {
-                first: first.clone(),
-                second: name.clone(),
-            });
-        }
-        let exact = exact_value(name, value).map_err(|expected| SpellingError::Unit {
-            name: name.clone(),
-            value: value[..value.floor_char_boundary(100)].to_owned(),
-            expected,
-        })?;
-        settings.insert(key, exact);
-    }
-    Ok(settings)
+    spelling::exact(written, exact_key, exact_value)
 }
 
 /// The key under which the setting with this name is stored.
@@ -74,10 +41,13 @@ pub fn exact_value(name: &str, written: &str) -> Result<String, UnitError> {
         return Ok(value);
     };
     // A number that is out of range must be refused, and not be replaced by the nearest valid one.
-    Ok(match setting.counterpart_value(&value) {
-        Some(own) if own == UNLIMITED || whole_number(&value).is_none() => own,
-        _ => value,
-    })
+    let valid = setting.parse(&value).ok();
+    Ok(
+        match valid.and_then(|valid| setting.counterpart_value(&valid)) {
+            Some(own) if own == UNLIMITED || whole_number(&value).is_none() => own,
+            _ => value,
+        },
+    )
 }
 
 /// The key of a duration whose name lacks `_ms`.
@@ -88,8 +58,7 @@ fn long_key(name: &str) -> Option<&'static str> {
 fn without_unit(name: &str, written: &str) -> Result<String, UnitError> {
     let needs_unit = long_key(name).is_some();
     let is_duration = needs_unit || name.ends_with(MILLIS) || name.ends_with(".ms");
-    let has_unit = written.starts_with(|first: char| first.is_ascii_digit())
-        && written.ends_with(|last: char| last.is_ascii_alphabetic());
+    let has_unit = has_unit(written);
     if is_duration && written == FOREVER {
         Ok(UNLIMITED.to_owned())
     } else if needs_unit || (is_duration && has_unit) {
@@ -156,6 +125,7 @@ mod tests {
             "colour=red retention_ms=long"
         );
         assert_eq!(exact("retention.ms=5").unwrap(), "retention_ms=5");
+        assert_eq!(exact("retention.ms=-5").unwrap(), "retention_ms=-5");
         assert_eq!(
             exact("max.message.bytes=1GiB").unwrap(),
             "max_record_bytes=1073741824"

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_config::topic_spelling::SpellingError;
-use flotilla_config::{KafkaSetting, LocalRetention, TopicConfig, TopicConfigError};
+use flotilla_config::{KafkaSetting, LocalRetention, SpellingError, TopicConfig, TopicConfigError};
 use flotilla_types::{ErrorCode, NameError};
 
 use crate::ApiError;

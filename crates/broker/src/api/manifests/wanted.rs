@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_cdc_config::{Generation, Properties};
-use flotilla_config::topic_spelling::exact_settings;
 use flotilla_config::{
     LocalRetention, QuotaLimits, QuotaSubject, SubscriptionSettings, TopicConfig,
 };
+use flotilla_config::{subscription_spelling, topic_spelling};
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::limits::WORK_CONFIG_BYTES_MAX;
@@ -101,7 +101,7 @@ impl Wanted {
 
 impl WantedTopic {
     fn read(mut spec: v1::TopicSpec) -> Result<Self, ApiError> {
-        spec.config = exact_settings(&spec.config)?;
+        spec.config = topic_spelling::exact_settings(&spec.config)?;
         let mut local_retention = BTreeMap::new();
         for key in LocalRetention::KEYS {
             if let Some(value) = spec.config.remove(key) {
@@ -142,7 +142,8 @@ fn read_work<S, W>(
 }
 
 impl WantedSubscription {
-    fn read(spec: v1::SubscriptionSpec) -> Result<Self, ApiError> {
+    fn read(mut spec: v1::SubscriptionSpec) -> Result<Self, ApiError> {
+        spec.config = subscription_spelling::exact_settings(&spec.config)?;
         Ok(Self {
             topic: TopicName::parse(&spec.topic)?,
             config: crate::api::subscriptions::parse_config(&spec.config)?,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_config::SubscriptionConfig;
+use flotilla_config::subscription_spelling::exact_settings;
 use flotilla_protocol::v1::create_subscription_request::Start;
 use flotilla_protocol::{ApiError, OffsetSpec, v1};
 use flotilla_state::metadata::{MetadataRejection, MetadataState, WorkCommand};
@@ -30,12 +31,9 @@ pub(super) async fn create_subscription(
     let name = messages::read_name(&request.name)?;
     let topic = TopicName::parse(&request.topic)?;
     let keys = node.config.secret_keys.as_ref();
-    let settings = parse_config(&request.config)?;
-    refuse_ineffective(
-        &SubscriptionConfig::default(),
-        &request.config,
-        &settings.config,
-    )?;
+    let exact = exact_settings(&request.config)?;
+    let settings = parse_config(&exact)?;
+    refuse_ineffective(&SubscriptionConfig::default(), &exact, &settings.config)?;
     let config = seal(&name, settings, None, keys)?;
     let partitions = node.partition_count(&topic).await?;
     let source = Source {

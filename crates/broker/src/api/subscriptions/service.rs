@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_config::SubscriptionSettings;
+use flotilla_config::subscription_spelling::{exact_key, exact_settings};
 use flotilla_protocol::v1::subscription_request::{Kind, Mode};
 use flotilla_protocol::{ApiError, dead_letter_topic, progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
@@ -159,20 +160,22 @@ fn altered(
             "nothing is to be changed: name a key to set or to reset",
         ));
     }
-    let mut reset = request.reset.iter();
-    if let Some(key) = reset.find(|key| request.set.contains_key(*key)) {
+    let set = exact_settings(&request.set)?;
+    let reset: Vec<_> = request.reset.iter().map(|key| exact_key(key)).collect();
+    if let Some(key) = reset.iter().find(|key| set.contains_key(*key)) {
         let message = format!("{key} is both set and reset: remove one of them");
         return Err(errors::invalid(message));
     }
-    let set = request.set.iter();
-    let set = set.map(|(key, value)| (key.as_str(), value.as_str()));
-    let reset = request.reset.iter().map(String::as_str);
-    let (before, config) = (&config.config, checked(config.changed(set, reset))?);
-    refuse_ineffective(before, &request.set, &config.config)?;
-    if request.set.contains_key("filter") {
+    let entries = set
+        .iter()
+        .map(|(key, value)| (key.as_str(), value.as_str()));
+    let before = &config.config;
+    let config = checked(config.changed(entries, reset.iter().map(String::as_str)))?;
+    refuse_ineffective(before, &set, &config.config)?;
+    if set.contains_key("filter") {
         check_filter(&config)?;
     }
-    if request.set.contains_key("endpoint") {
+    if set.contains_key("endpoint") {
         check_endpoint(&config)?;
     }
     Ok(config)

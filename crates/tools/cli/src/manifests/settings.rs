@@ -44,6 +44,9 @@ impl Settings {
         all_known.extend(known);
         let mut written = BTreeMap::<_, (String, Position)>::new();
         for (key, node) in config.into_iter().chain(section.into_entries()) {
+            if is_without_tiering(&key, &node) {
+                continue;
+            }
             let Some(own_key) = own_key(&key.name) else {
                 match KafkaSetting::named(&key.name) {
                     Some(setting) => report_kafka_setting(setting, &key, diagnostics),
@@ -105,6 +108,13 @@ fn own_key(name: &str) -> Option<&'static str> {
         _ => exact_key(name),
     };
     own_keys().find(|own| *own == key)
+}
+
+/// Whether this is one of Kafka's settings for tiered storage with its default.
+fn is_without_tiering(key: &Key, node: &Node) -> bool {
+    KafkaSetting::named(&key.name).is_some_and(|setting| {
+        setting.effect == KafkaEffect::Tiers && setting.default == node.to_scalar().as_deref()
+    })
 }
 
 /// For a setting of Kafka that Flotilla has no key for.
@@ -217,7 +227,7 @@ mod tests {
     fn kafkas_names_stand_for_own_keys() {
         assert_eq!(
             config(
-                "config: {retention.ms: 1d, cleanup.policy: compact, local.retention.ms: 5, segment.bytes: 9}"
+                "config: {retention.ms: 1d, cleanup.policy: compact, local.retention.ms: 5, segment.bytes: 9, local.retention.bytes: -2}"
             ),
             pairs([
                 ("cleanup_policy", "compact"),

@@ -13,13 +13,13 @@ use std::collections::BTreeMap;
 
 use flotilla_client::admin::SubscriptionSpec;
 use flotilla_client::{SubscriptionSettings, TopicName, WorkName};
-use flotilla_config::units::{UnitError, whole_number};
+use flotilla_config::subscription_spelling::exact_value;
+use flotilla_config::units::whole_number;
 
 use super::diagnostics::Diagnostics;
 use super::list::{self, Named};
 use super::node::{Key, Node, Value};
 use super::section::{Section, add_unknown, found};
-use crate::values::parse_duration;
 
 const NAME: &str = "name";
 const TOPIC: &str = "topic";
@@ -32,7 +32,6 @@ const KNOWN_KEYS: [&str; 3] = [DESCRIPTION, NAME, TOPIC];
 const MILLIS: &str = "_ms";
 /// Keys whose value can be a list.
 const LISTS: [&str; 3] = ["headers", "retry_delays_ms", "signing_secrets"];
-const OFF: &str = "off";
 
 pub(super) fn read(node: Node, diagnostics: &mut Diagnostics) -> Vec<SubscriptionSpec> {
     list::read(node, "subscription", diagnostics, read_one)
@@ -126,10 +125,10 @@ fn read_value(
     let value = if is_valid || SubscriptionSettings::is_secret(known) {
         // It can be a word that resembles a number.
         Ok(typed)
-    } else if key.name == known {
-        Ok(whole_number(&written).map_or(written, |number| number.to_string()))
+    } else if known.ends_with(MILLIS) {
+        exact_value(&key.name, &written)
     } else {
-        to_millis(&written)
+        Ok(whole_number(&written).map_or(written, |number| number.to_string()))
     };
     let value = match value {
         Ok(value) => value,
@@ -149,18 +148,6 @@ fn read_value(
             None
         }
     }
-}
-
-/// One or more durations in milliseconds, separated by commas, or `off`.
-fn to_millis(written: &str) -> Result<String, UnitError> {
-    if written == OFF {
-        return Ok(OFF.to_owned());
-    }
-    let times = written.split(',').map(|time| {
-        let time = parse_duration(time.trim())?;
-        Ok::<_, UnitError>(time.as_millis().to_string())
-    });
-    Ok(times.collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flotilla_api_json::SubscriptionBody;
 use flotilla_client::admin::{DetailedSubscription, NewSubscription, SubscriptionPhase};
 use flotilla_client::{Admin, SubscriptionSettings, WorkName, dead_letter_topic};
+use flotilla_config::subscription_spelling::exact_key;
 use tokio::time::{sleep, timeout};
 
 use super::POLL_INTERVAL;
@@ -83,7 +84,8 @@ pub(super) async fn alter(
     let set = args.options.into_config()?;
     // A caller may be allowed to change a subscription, but not to describe it.
     let before = admin.describe_subscription_with_details(name).await.ok();
-    let altering = admin.alter_subscription_with_details(name, set.clone(), args.reset);
+    let reset = args.reset.iter().map(|key| exact_key(key)).collect();
+    let altering = admin.alter_subscription_with_details(name, set.clone(), reset);
     let mut after = altering
         .await
         .map_err(CommandError::cluster(format!("alter subscription {name}")))?;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use flotilla_client::{DeliveryOrder, MessageFormat, RetryPolicy};
+use flotilla_config::subscription_spelling::exact_settings;
 
 use crate::error::CommandError;
 use crate::topics::pairs;
@@ -77,7 +78,8 @@ impl ConfigOptions {
             ("format", format.map(str::to_owned)),
             ("signing_secrets", secrets),
         ];
-        let mut config = pairs(self.config)?;
+        let config = exact_settings(&pairs(self.config)?);
+        let mut config = config.map_err(|error| CommandError::usage(error.to_string()))?;
         for (key, value) in options {
             let Some(value) = value else { continue };
             if config.insert(key.to_owned(), value).is_some() {

@@ -12,7 +12,7 @@ use flotilla_client::{
     Admin, ClientError, ErrorCode, NewTopic, NodeId, TopicDescription, TopicName,
 };
 use flotilla_config::topic_spelling::{exact_key, exact_settings};
-use flotilla_config::{CleanupPolicy, KafkaEffect, KafkaSetting};
+use flotilla_config::{CleanupPolicy, KafkaEffect, KafkaSetting, LocalRetention};
 use futures::StreamExt;
 
 use crate::context::Context;
@@ -106,7 +106,7 @@ async fn create(
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
     let name = wanted.name.clone();
-    warn_of_idle_settings(&wanted.config, output);
+    let given = wanted.config.clone();
     let needs_schema = new_topic::needs_schema(&wanted.config);
     let mut created = request_topic(wanted.clone(), replicas, admin, output).await;
     if let Err(error) = &created
@@ -127,6 +127,7 @@ async fn create(
         }
         created => created.map_err(CommandError::cluster(format!("create topic {name}")))?,
     };
+    warn_of_idle_settings(&given, &topic, output);
     render::topics(&[topic], None, format, output)?;
     if needs_schema {
         output.note(format_args!(
@@ -248,10 +249,9 @@ async fn alter(
     let mut altered = None;
     let set = settings(args.config)?;
     let sets_policy = set.contains_key("cleanup_policy");
-    warn_of_idle_settings(&set, output);
     if configures {
         let reset = args.reset.iter().map(|key| exact_key(key)).collect();
-        let topic = admin.alter_topic(&name, set, reset);
+        let topic = admin.alter_topic(&name, set.clone(), reset);
         altered = Some(
             topic
                 .await
@@ -277,6 +277,7 @@ async fn alter(
             "nothing to alter: give --config, --reset, --partitions or --replication-factor",
         )
     })?;
+    warn_of_idle_settings(&set, &topic, output);
     render::topics(std::slice::from_ref(&topic), None, format, output)?;
     if sets_policy && CleanupPolicy::of(&topic.config).compacts() {
         output.note(
@@ -368,15 +369,20 @@ fn settings(given: Vec<KeyValue>) -> Result<BTreeMap<String, String>, CommandErr
     exact_settings(&pairs(given)?).map_err(|error| CommandError::usage(error.to_string()))
 }
 
-fn warn_of_idle_settings(settings: &BTreeMap<String, String>, output: &mut Output) {
-    for setting in settings
-        .keys()
-        .filter_map(|key| KafkaSetting::stored_as(key))
-    {
+/// Warns of those of Kafka's settings in `given` that do nothing in the topic.
+fn warn_of_idle_settings(
+    given: &BTreeMap<String, String>,
+    topic: &TopicDescription,
+    output: &mut Output,
+) {
+    let is_tiered = LocalRetention::of(&topic.config).is_some();
+    for setting in given.keys().filter_map(|key| KafkaSetting::stored_as(key)) {
+        let name = setting.name;
         if setting.effect == KafkaEffect::Nothing {
+            output.note(format_args!("warning: {name} has no effect in Flotilla"));
+        } else if name.starts_with("local.retention") && !is_tiered {
             output.note(format_args!(
-                "warning: {} has no effect in Flotilla",
-                setting.name
+                "warning: {name} has no effect without remote.storage.enable=true"
             ));
         }
     }
