@@ -15,6 +15,7 @@ async fn bash(home: &Path, script: &str) -> Output {
         .args(["-c", script])
         .env_clear()
         .env("HOME", home)
+        .env("TERM", "xterm")
         .env(
             "PATH",
             format!("{}:/usr/bin:/bin", binary.parent().unwrap().display()),
@@ -75,12 +76,26 @@ async fn contexts_select_the_cluster() {
         question.contains(&format!("cluster: live ({live_address})")),
         "{question}"
     );
+    for variable in ["FLOTILLA_BOOTSTRAP", "FLOTILLA_CONTEXT"] {
+        let refused = bash(home, &format!("{variable}= flotilla topic delete of-test")).await;
+        assert_eq!(refused.status.code(), Some(2), "{variable}");
+    }
     let deleted = bash(
         home,
         "flotilla context delete live; flotilla topic list --context live",
     )
     .await;
     assert_eq!(deleted.status.code(), Some(4));
+}
+
+#[tokio::test]
+async fn contexts_that_are_saved_together_are_all_kept() {
+    let home = TempDir::new().unwrap();
+    let script = "for n in $(seq 8); do flotilla context set c$n --bootstrap node$n & done >&2; wait; flotilla context list";
+    assert_eq!(
+        printed(home.path(), script).await.matches(":7400").count(),
+        8
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -151,6 +151,19 @@ pub enum ClientCommand {
     Kbroker(KbrokerCommand),
 }
 
+impl ClientCommand {
+    const fn may_connect(&self) -> bool {
+        match self {
+            Self::Cert(_)
+            | Self::Context(_)
+            | Self::Key(KeyCommand::Generate)
+            | Self::Validate(_) => false,
+            Self::Generate(command) => matches!(command, GenerateCommand::Prometheus),
+            _ => true,
+        }
+    }
+}
+
 /// Runs a command and reports errors to the user.
 ///
 /// It requires a multi-threaded runtime, because writing the output can block.
@@ -183,15 +196,9 @@ async fn dispatch(
     mut global: GlobalOptions,
     io: &mut Io,
 ) -> Result<Exit, CommandError> {
-    if !matches!(command, ClientCommand::Context(_)) {
+    if command.may_connect() {
         contexts::apply(&mut global)?;
-        io.output.name_cluster(global.cluster_name());
-        if global.sources.is_bootstrap_variable_ignored {
-            let cluster = global.cluster_name();
-            io.output.note(format_args!(
-                "warning: FLOTILLA_BOOTSTRAP is empty, so the cluster is {cluster}"
-            ));
-        }
+        contexts::note_choice(&global, &mut io.output);
     }
     let global = &global;
     let context = Context {

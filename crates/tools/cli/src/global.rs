@@ -15,7 +15,7 @@ use flotilla_types::{ErrorChain, Timestamp};
 
 use crate::error::CommandError;
 use crate::output::OutputFormat;
-use crate::{values, wrong_port};
+use crate::{Exit, values, wrong_port};
 
 /// The default port of nodes for clients.
 const CLIENT_PORT: u16 = 7_400;
@@ -140,8 +140,8 @@ pub(crate) enum Source {
 pub(crate) struct Sources {
     /// By the names of the fields of [`GlobalOptions`].
     pub(crate) by_option: BTreeMap<String, Source>,
-    /// `FLOTILLA_BOOTSTRAP` is empty, and nothing else names a cluster. A script may have failed to set it.
-    pub(crate) is_bootstrap_variable_ignored: bool,
+    /// A variable for the cluster that is empty, while nothing else names one. A script may have failed to set it.
+    pub(crate) empty_variable: Option<&'static str>,
 }
 
 impl Sources {
@@ -164,9 +164,13 @@ impl GlobalOptions {
             };
             self.sources.by_option.insert(id.to_string(), source);
         }
-        let is_empty = std::env::var_os("FLOTILLA_BOOTSTRAP").is_some_and(|value| value.is_empty());
-        let is_named = self.context.is_some() || self.sources.of("bootstrap") == Source::Flag;
-        self.sources.is_bootstrap_variable_ignored = is_empty && !is_named;
+        if self.context.is_none() && self.sources.of("bootstrap") == Source::Default {
+            let is_empty =
+                |name: &&str| std::env::var_os(name).is_some_and(|value| value.is_empty());
+            self.sources.empty_variable = ["FLOTILLA_BOOTSTRAP", "FLOTILLA_CONTEXT"]
+                .into_iter()
+                .find(is_empty);
+        }
     }
 
     /// The cluster as people know it.
@@ -199,9 +203,17 @@ impl GlobalOptions {
             connected = Client::connect(config) => connected,
             wrong = wrong_port::find(&nodes), if !has_tls => return Err(wrong.into()),
         };
-        connected.map_err(|error| match wrong_port::hint_by_number(&nodes) {
-            Some(hint) => CommandError::cluster_with_hint(operation, error.code(), hint)(error),
-            None => CommandError::cluster(operation)(error),
+        connected.map_err(|error| {
+            let code = error.code();
+            match wrong_port::hint_by_number(&nodes) {
+                Some(hint)
+                    if Exit::of(code) == Exit::Unavailable
+                        && error.missing_majority().is_none() =>
+                {
+                    CommandError::cluster_with_hint(operation, code, hint)(error)
+                }
+                _ => CommandError::cluster(operation)(error),
+            }
         })
     }
 
@@ -272,17 +284,12 @@ impl GlobalOptions {
             .collect()
     }
 
-    pub(crate) fn refuse_login_in_bootstrap(&self) -> Result<(), CommandError> {
+    fn client_config(&self) -> Result<ClientConfig, CommandError> {
         if self.bootstrap.iter().any(|node| node.contains('@')) {
             let problem =
                 "--bootstrap takes HOST:PORT without a login: give the key with --token-file";
             return Err(CommandError::usage(problem));
         }
-        Ok(())
-    }
-
-    fn client_config(&self) -> Result<ClientConfig, CommandError> {
-        self.refuse_login_in_bootstrap()?;
         Ok(ClientConfig {
             deadline: self.timeout,
             tls: self.client_tls()?,

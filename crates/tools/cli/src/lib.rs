@@ -57,6 +57,7 @@ mod wrong_port;
 
 pub use command::{ClientCommand, run};
 pub use completions::{CompletionsArgs, complete_if_asked, write_completions};
+pub use contexts::current_context;
 pub use exit::Exit;
 pub use global::GlobalOptions;
 pub use guidance::with_guidance;

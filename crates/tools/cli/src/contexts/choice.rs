@@ -4,13 +4,28 @@
 //! not used at all if `bootstrap` ranks higher, so that its credentials are never sent to another cluster by accident.
 
 use super::file::Contexts;
-use crate::GlobalOptions;
 use crate::error::CommandError;
 use crate::global::Source;
+use crate::{GlobalOptions, Output};
 
 /// Fills in the options from the context that applies, if there is one.
 pub(crate) fn apply(global: &mut GlobalOptions) -> Result<(), CommandError> {
     apply_from(global, Contexts::load)
+}
+
+/// Says which cluster a command uses, if the user has not named it and may expect another one.
+pub(crate) fn note_choice(global: &GlobalOptions, output: &mut Output) {
+    let cluster = global.cluster_name();
+    if let Some(variable) = global.sources.empty_variable {
+        output.note(format_args!(
+            "warning: {variable} is empty, so the cluster is {cluster}"
+        ));
+    }
+    output.name_cluster(cluster);
+    let is_current = global.context.is_some() && global.sources.of("context") == Source::Default;
+    if is_current && output.can_show_progress(false) {
+        output.note_cluster();
+    }
 }
 
 fn apply_from(
@@ -32,21 +47,23 @@ fn apply_from(
     let Some(name) = global.context.clone().or_else(|| contexts.current.clone()) else {
         return Ok(());
     };
+    if let Some(variable) = sources.empty_variable {
+        return Err(CommandError::usage(format!(
+            "{variable} is empty: give it a value, or unset it to use the current context {name}"
+        )));
+    }
     let saved = contexts.get(&name)?.clone();
     let yields = |option| sources.of(option) < rank.max(Source::Variable);
     if yields("bootstrap") {
         global.bootstrap = saved.bootstrap;
     }
-    // The variables of a shell usually belong to the cluster in its FLOTILLA_BOOTSTRAP.
-    let is_for_other_cluster = sources.of("bootstrap") == Source::Variable;
-    if yields("token")
-        && yields("token_file")
-        && (saved.token_file.is_some() || is_for_other_cluster)
-    {
+    if yields("token") && yields("token_file") {
         global.token = None;
         global.token_file = saved.token_file;
     }
-    global.tls = saved.tls || (global.tls && !(yields("tls") && is_for_other_cluster));
+    if yields("tls") {
+        global.tls = saved.tls;
+    }
     for (option, given, saved) in [
         ("ca_file", &mut global.ca_file, saved.ca_file),
         (
@@ -56,7 +73,7 @@ fn apply_from(
         ),
         ("key_file", &mut global.key_file, saved.key_file),
     ] {
-        if yields(option) && (saved.is_some() || is_for_other_cluster) {
+        if yields(option) {
             *given = saved;
         }
     }
@@ -112,7 +129,6 @@ mod tests {
             ("$token-file=x", "t x"),
             ("$token=x", "t -"),
             ("context=live $token-file=x", "l l.key"),
-            ("context=open $token-file=x", "o x"),
             ("context=live token-file=x", "l x"),
             ("context=live bootstrap=b", "b l.key"),
             ("context=live $bootstrap=b", "l l.key"),
@@ -127,7 +143,7 @@ mod tests {
             ("bootstrap=b", "b -"),
             ("$bootstrap=b", "b -"),
             ("$context=live bootstrap=b", "b -"),
-            ("context=open $bootstrap=b $token-file=b.key", "o -"),
+            ("context=open $token-file=b.key", "o -"),
         ] {
             assert_eq!(chosen(options).as_deref(), Ok(expected), "{options}");
         }

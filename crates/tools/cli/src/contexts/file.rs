@@ -1,8 +1,9 @@
 //! The file with the contexts of the user.
 
 use std::collections::BTreeMap;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::{env, fs, io, process};
+use std::{env, io};
 
 use serde::{Deserialize, Serialize};
 
@@ -45,10 +46,17 @@ impl Contexts {
         })
     }
 
+    /// Keeps other commands from changing the file until the result is dropped.
+    pub(super) fn lock() -> Result<File, CommandError> {
+        let path = required_path()?.with_extension("lock");
+        let locked = fs::create_dir_all(path.parent().unwrap_or(&path))
+            .and_then(|()| File::create(&path))
+            .and_then(|file| file.lock().map(|()| file));
+        locked.map_err(CommandError::cannot_write(&path))
+    }
+
     pub(super) fn save(&self) -> Result<(), CommandError> {
-        let path = path().ok_or_else(|| {
-            CommandError::usage("contexts need a directory: set HOME or XDG_CONFIG_HOME")
-        })?;
+        let path = required_path()?;
         self.replace(&path)
             .map_err(CommandError::cannot_write(&path))
     }
@@ -64,11 +72,16 @@ impl Contexts {
     /// Other commands never see a part of the file. A symbolic link stays.
     fn replace(&self, path: &Path) -> io::Result<()> {
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        fs::create_dir_all(path.parent().unwrap_or(&path))?;
-        let new = path.with_extension(format!("{}.new", process::id()));
+        let new = path.with_extension("new");
         fs::write(&new, serde_json::to_string_pretty(self)? + "\n")?;
         fs::rename(new, path)
     }
+}
+
+fn required_path() -> Result<PathBuf, CommandError> {
+    path().ok_or_else(|| {
+        CommandError::usage("contexts need a directory: set HOME or XDG_CONFIG_HOME")
+    })
 }
 
 fn path() -> Option<PathBuf> {

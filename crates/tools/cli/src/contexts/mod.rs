@@ -13,7 +13,7 @@ use crate::output::{OutputFormat, Table, or_dash};
 use crate::{Exit, GlobalOptions, Output};
 use file::Connection;
 
-pub(crate) use choice::apply;
+pub(crate) use choice::{apply, note_choice};
 pub(crate) use file::Contexts;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -49,23 +49,26 @@ pub(crate) fn run(
     global: &GlobalOptions,
     output: &mut Output,
 ) -> Result<Exit, CommandError> {
+    let is_variable = |option| global.sources.of(option) == Source::Variable;
+    if is_variable("bootstrap") || is_variable("context") {
+        output.note("warning: FLOTILLA_BOOTSTRAP or FLOTILLA_CONTEXT is set, and overrides the current context");
+    }
+    let _lock = match command {
+        ContextCommand::List => None,
+        _ => Some(Contexts::lock()?),
+    };
     let mut contexts = Contexts::load()?;
     let (name, result) = match command {
         ContextCommand::List => return list(&contexts, global.output, output),
         ContextCommand::Set { name } => {
-            contexts.contexts.insert(name.clone(), connection(global)?);
-            (name, "saved")
+            let before = contexts.contexts.insert(name.clone(), connection(global)?);
+            (name, before.map_or("saved", |_| "replaced"))
         }
         ContextCommand::Use {
             name: Some(name), ..
         } => {
             contexts.get(&name)?;
             contexts.current = Some(name.clone());
-            if global.sources.of("bootstrap") == Source::Variable
-                || global.sources.of("context") == Source::Variable
-            {
-                output.note("warning: FLOTILLA_BOOTSTRAP or FLOTILLA_CONTEXT is set, and overrides the current context");
-            }
             (name, "current")
         }
         ContextCommand::Use { name: None, .. } => {
@@ -86,6 +89,11 @@ pub(crate) fn run(
     Ok(Exit::Done)
 }
 
+/// The name of the context that commands use by default. `None` also if the file cannot be read.
+pub fn current_context() -> Option<String> {
+    Contexts::load().ok()?.current
+}
+
 /// The options that are given as flags.
 fn connection(global: &GlobalOptions) -> Result<Connection, CommandError> {
     let is_flag = |option| global.sources.of(option) == Source::Flag;
@@ -97,7 +105,8 @@ fn connection(global: &GlobalOptions) -> Result<Connection, CommandError> {
             "a context contains no secrets: give --token-file",
         ));
     }
-    global.refuse_login_in_bootstrap()?;
+    // This checks the addresses and the files for TLS, and does not connect.
+    global.anonymous_admin()?;
     let file = |option, path: &Option<PathBuf>| match path {
         Some(path) if is_flag(option) => std::path::absolute(path)
             .map(Some)

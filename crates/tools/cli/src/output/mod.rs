@@ -45,6 +45,7 @@ pub struct Output {
     data: Box<dyn Write + Send>,
     notes: Box<dyn Write + Send>,
     data_is_terminal: bool,
+    /// And it understands the escape sequences of the progress line.
     notes_is_terminal: bool,
     /// Whether the terminal shows a progress line, which the next note replaces.
     progress_is_shown: bool,
@@ -64,7 +65,8 @@ impl Output {
         let (stdout, stderr) = (io::stdout(), io::stderr());
         Self {
             data_is_terminal: stdout.is_terminal(),
-            notes_is_terminal: stderr.is_terminal(),
+            notes_is_terminal: stderr.is_terminal()
+                && std::env::var_os("TERM").is_none_or(|kind| kind != "dumb"),
             ..Self::new(
                 Box::new(BufWriter::with_capacity(64 << 10, stdout)),
                 Box::new(stderr),
