@@ -29,7 +29,7 @@ services:
   flotilla:
     image: ${IMAGE:-flotilla:latest}
     # Kafka's clients connect to 127.0.0.1:29092 or 127.0.0.1:9092. Kafka Connect's REST interface is at port 8083.
-    command: [dev, --nodes, "3", --data-dir, /var/lib/flotilla/data, --set, listen.kafka_external=29092]
+    command: [dev, --nodes, "3", --data-dir, /var/lib/flotilla/data, --set, listen.host=127.0.0.1, --set, listen.kafka_external=29092]
     network_mode: host
     stop_grace_period: 30s
     volumes: ["flotilla:/var/lib/flotilla"]

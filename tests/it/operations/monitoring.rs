@@ -246,6 +246,23 @@ async fn doctor_finds_problems_and_their_remedies() {
     assert_eq!(doctor(&["settings-differ"]).await.0, Some(0));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_names_a_node_without_the_kafka_port_of_the_others() {
+    let mut cluster = Cluster::start(2).await;
+    let bootstrap = format!("--bootstrap={}", cluster.nodes()[0].client_address());
+    let second = cluster.node_mut(NodeId::new(2));
+    second.kill();
+    second.add_environment("FLOTILLA_LISTEN_KAFKA", "off");
+    second.start();
+    until("doctor warns", Duration::from_secs(30), async || {
+        let printed = flotilla(&["doctor", &bootstrap], "").await.stdout;
+        printed
+            .contains("node 2 has no listen.kafka,")
+            .then_some(())
+    })
+    .await;
+}
+
 /// Goal: the support bundle has the nodes, but no record, key or URL of an endpoint. The history needs access to the cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn support_bundle_contains_no_secrets() {

@@ -60,6 +60,35 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, reports: 
         });
     }
     compare(findings, reports);
+    compare_kafka_ports(findings, reports);
+}
+
+/// Kafka's clients must reach the leader of a partition, and cannot go through another node.
+fn compare_kafka_ports(findings: &mut Findings, reports: &[NodeReport]) {
+    for setting in ["listen.kafka", "listen.kafka_external"] {
+        let is_off = |report: &&NodeReport| {
+            report
+                .settings
+                .get(setting)
+                .is_none_or(|address| address == "off")
+        };
+        let without: Vec<_> = reports
+            .iter()
+            .filter(is_off)
+            .map(|report| report.node.to_string())
+            .collect();
+        if without.is_empty() || without.len() == reports.len() {
+            continue;
+        }
+        let problem = format!(
+            "node {} has no {setting}, unlike the others: Kafka's clients cannot use the partitions and groups that it leads",
+            without.join(", ")
+        );
+        findings.add(Severity::Warning, "kafka-port-missing", problem).remedy(
+            format!("set {setting} on all nodes or on none; with auto, the log of the node says why its port is off"),
+            "",
+        );
+    }
 }
 
 /// A node without a majority cannot tell whether the others are down, or it is cut off from them.
@@ -225,7 +254,8 @@ fn examine_node(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
         ),
         (
             "replicas",
-            "the node rebuilds each one whose group has a leader; if replicas are damaged again, its disk is failing, so move them away",
+            "the node rebuilds each one whose group has a leader on another node; a partition without other replicas must be \
+             restored from a backup; if replicas are damaged again, its disk is failing, so move them away",
         ),
     ] {
         if let Some(detail) = report.failed_checks.get(check) {
@@ -239,14 +269,28 @@ fn examine_node(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
     }
     examine_certificate(findings, survey, report);
     let setting = |key| report.settings.get(key).map_or("", String::as_str);
-    let is_loopback = ["127.", "localhost", "[::1]"]
-        .iter()
-        .any(|host| setting("listen.client").starts_with(host));
-    if matches!(setting("auth.enabled"), "off" | "false") && !is_loopback {
-        let problem = format!(
-            "node {node} gives full access to everyone who can connect to {}",
-            setting("listen.client")
-        );
+    let is_private = |address: &str| {
+        address.is_empty()
+            || address == "off"
+            || ["127.", "localhost", "[::1]"]
+                .iter()
+                .any(|host| address.starts_with(host))
+    };
+    let mut ports = [
+        "listen.client",
+        "listen.http",
+        "listen.text",
+        "listen.kafka",
+        "listen.kafka_external",
+        "listen.connect",
+    ]
+    .into_iter()
+    .map(setting);
+    if matches!(setting("auth.enabled"), "off" | "false")
+        && let Some(address) = ports.find(|address| !is_private(address))
+    {
+        let problem =
+            format!("node {node} gives full access to everyone who can connect to {address}");
         findings
             .add(Severity::Note, "no-authentication", problem)
             .remedy("set auth.enabled, as docs/security.md describes", "");

@@ -131,7 +131,7 @@ pub(crate) struct ServerArgs {
     #[arg(long, conflicts_with = "print_config")]
     pub(crate) check_config: bool,
     /// Use the defaults of the image: all network interfaces, and Kafka's port
-    #[arg(long, hide = true)]
+    #[arg(long, hide = true, env = "_FLOTILLA_CONTAINER")]
     pub(crate) container: bool,
     /// Print "ready" to stdout when the node is ready, and stop when stdin ends
     #[arg(long, hide = true)]

@@ -848,6 +848,11 @@ fn explicit_settings_override_the_defaults_of_a_container() {
     let config = Case::new().in_container().given(file).config();
     assert!(config.listen.is_loopback());
     assert_eq!(config.listen.kafka, None);
+    let config = Case::new()
+        .in_container()
+        .set("listen.client", "127.0.0.1")
+        .config();
+    assert!(config.listen.kafka.unwrap().is_loopback());
     let listed = Case::new()
         .in_container()
         .set("cluster.nodes", "1=a,2=b")
@@ -862,6 +867,17 @@ fn container_that_joins_other_machines_needs_its_address() {
         .set("cluster.join", "a")
         .refusal();
     assert!(refusal.contains("advertise.client"), "{refusal}");
+}
+
+#[test]
+fn all_interfaces_cannot_be_advertised() {
+    for key in ["advertise.client", "advertise.kafka"] {
+        let refusal = Case::new().in_container().set(key, "0.0.0.0").refusal();
+        assert!(
+            refusal.starts_with(&format!("{key} cannot be 0.0.0.0")),
+            "{refusal}"
+        );
+    }
 }
 
 #[test]

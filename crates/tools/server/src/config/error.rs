@@ -81,6 +81,13 @@ pub(crate) enum ConfigError {
         advertise: &'static str,
         flag: &'static str,
     },
+    #[error(
+        "{advertise} cannot be {address}, which means all interfaces: give the host at which others reach this node"
+    )]
+    AdvertisesAllInterfaces {
+        advertise: &'static str,
+        address: String,
+    },
     #[error("{first} and {second} are both {address}: use different ports")]
     SamePort {
         first: &'static str,

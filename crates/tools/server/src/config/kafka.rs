@@ -32,39 +32,26 @@ impl KafkaPort {
         client: &HostPort,
         memory: &MemoryConfig,
     ) -> Result<Self, ConfigError> {
-        let main = (
-            &listen.kafka,
-            KAFKA_PORT,
-            settings::LISTEN_KAFKA.key,
-            &settings::ADVERTISE_KAFKA,
-            "set advertise.kafka=HOST",
-        );
+        let main = (&listen.kafka, KAFKA_PORT, &settings::ADVERTISE_KAFKA);
         let external = (
             &listen.kafka_external,
             KAFKA_EXTERNAL_PORT,
-            settings::LISTEN_KAFKA_EXTERNAL.key,
             &settings::ADVERTISE_KAFKA_EXTERNAL,
-            "set advertise.kafka_external=HOST",
         );
-        let [main, external] =
-            [main, external].map(|(address, usual_port, listen, advertise, flag)| {
-                let port = address.as_ref().map_or(usual_port, |address| address.port);
-                let advertised = checked
-                    .optional(advertise)
-                    .unwrap_or_default()
-                    .or(&client.host, port);
-                match address {
-                    Some(address) if advertised.is_unspecified() => {
-                        Err(ConfigError::NoAddressForOthers {
-                            listen,
-                            address: address.to_string(),
-                            advertise: advertise.key,
-                            flag,
-                        })
-                    }
-                    _ => Ok(advertised),
-                }
-            });
+        let [main, external] = [main, external].map(|(address, usual_port, advertise)| {
+            let port = address.as_ref().map_or(usual_port, |address| address.port);
+            let advertised = checked
+                .optional(advertise)
+                .unwrap_or_default()
+                .or(&client.host, port);
+            if address.is_some() && advertised.is_unspecified() {
+                return Err(ConfigError::AdvertisesAllInterfaces {
+                    advertise: advertise.key,
+                    address: advertised.host,
+                });
+            }
+            Ok(advertised)
+        });
         let usual = KafkaConfig::new(node);
         Ok(Self {
             config: KafkaConfig {

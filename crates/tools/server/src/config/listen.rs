@@ -48,17 +48,25 @@ impl ListenConfig {
     pub(super) fn resolve(checked: &Checked) -> Result<Self, ConfigError> {
         let host = checked.get(&settings::LISTEN_HOST);
         let address = |setting, port| checked.get::<Address>(setting).or(&host, port);
+        let client = address(&settings::LISTEN_CLIENT, CLIENT_PORT);
+        // A port that nobody has asked for must not be more open than the one for clients.
+        let automatic_host = if client.is_loopback() {
+            &client.host
+        } else {
+            &host
+        }
+        .clone();
         let mut automatic = Vec::new();
         let mut optional = |setting: &Setting<OptionalPort>, port| match checked.get(setting) {
             PortChoice::Off => None,
             PortChoice::At(address) => Some(address.or(&host, port)),
             PortChoice::Auto => {
                 automatic.push(setting.key);
-                Some(HostPort::new(&host, port))
+                Some(HostPort::new(&automatic_host, port))
             }
         };
         let listen = Self {
-            client: address(&settings::LISTEN_CLIENT, CLIENT_PORT),
+            client,
             peer: address(&settings::LISTEN_PEER, PEER_PORT),
             http: address(&settings::LISTEN_HTTP, HTTP_PORT),
             text: address(&settings::LISTEN_TEXT, TEXT_PORT),
@@ -70,6 +78,15 @@ impl ListenConfig {
         };
         listen.refuse_same_port()?;
         Ok(listen)
+    }
+
+    /// The ports that can be off, with their settings.
+    pub(super) fn optional_ports(&self) -> [(&'static str, &Option<HostPort>); 3] {
+        [
+            (settings::LISTEN_CONNECT.key, &self.connect),
+            (settings::LISTEN_KAFKA.key, &self.kafka),
+            (settings::LISTEN_KAFKA_EXTERNAL.key, &self.kafka_external),
+        ]
     }
 
     /// The value of an optional port in `--print-config`. As an address, `auto` would become a port that must be free.
@@ -93,12 +110,8 @@ impl ListenConfig {
             (settings::LISTEN_HTTP.key, &self.http),
             (settings::LISTEN_TEXT.key, &self.text),
         ];
-        let connect = self.connect.iter();
-        ports.extend(connect.map(|address| (settings::LISTEN_CONNECT.key, address)));
-        let kafka = self.kafka.iter();
-        ports.extend(kafka.map(|address| (settings::LISTEN_KAFKA.key, address)));
-        let external = self.kafka_external.iter();
-        ports.extend(external.map(|address| (settings::LISTEN_KAFKA_EXTERNAL.key, address)));
+        let optional = self.optional_ports().into_iter();
+        ports.extend(optional.filter_map(|(key, address)| Some((key, address.as_ref()?))));
         ports.retain(|(key, _)| !self.automatic.contains(key));
         for (later, (second, address)) in ports.iter().enumerate() {
             if let Some((first, _)) = ports[..later].iter().find(|(_, other)| other == address) {

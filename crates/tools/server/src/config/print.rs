@@ -6,6 +6,7 @@ use super::checked::Checked;
 use super::resolved::ServerConfig;
 use super::setting::AnySetting;
 use super::settings;
+use super::to_toml::ToToml;
 
 const WIDTH: usize = 96;
 const HEADER: &str = "\
@@ -51,17 +52,20 @@ pub(crate) fn to_json(config: &ServerConfig) -> serde_json::Value {
     toml::from_str(&to_toml(config)).expect("invariant: what is printed can be read")
 }
 
-/// The settings by key.
+/// The settings by key. An automatic port has its address, or `off` if it was in use.
 pub(crate) fn to_texts(config: &ServerConfig) -> BTreeMap<String, String> {
     let text = |value: &toml::Value| {
         value
             .as_str()
             .map_or_else(|| value.to_string(), str::to_owned)
     };
-    config
-        .values
-        .iter()
-        .map(|(key, value)| ((*key).to_owned(), text(value)))
+    let ports = config
+        .listen
+        .optional_ports()
+        .map(|(key, address)| (key, address.to_toml()));
+    let values = config.values.clone().into_iter().chain(ports);
+    values
+        .map(|(key, value)| (key.to_owned(), text(&value)))
         .collect()
 }
 

@@ -286,9 +286,7 @@ fn addresses(
     let client = client.resolve()?;
     // A single node has no peers, so the address for clients is sufficient.
     let peer = match (peer.resolve(), listed) {
-        (Err(ConfigError::NoAddressForOthers { .. }), None) => {
-            HostPort::new(client.host.clone(), listen.peer.port)
-        }
+        (Err(_), None) => HostPort::new(client.host.clone(), listen.peer.port),
         (peer, _) => peer?,
     };
     Ok(ClusterAddresses { client, peer })
@@ -307,15 +305,25 @@ struct Advertised<'a> {
 impl Advertised<'_> {
     fn resolve(self) -> Result<HostPort, ConfigError> {
         let otherwise = self.listed.unwrap_or(self.listen);
+        let has_host = self
+            .written
+            .as_ref()
+            .is_some_and(|written| written.host.is_some());
         let address = match self.written {
             Some(written) => written.or(&otherwise.host, otherwise.port),
             None => otherwise.clone(),
         };
         if address.is_unspecified() {
+            let (listen, advertise, flag) = self.names;
+            if has_host {
+                return Err(ConfigError::AdvertisesAllInterfaces {
+                    advertise,
+                    address: address.host,
+                });
+            }
             if let Some(host) = self.fallback_host {
                 return Ok(HostPort::new(host, address.port));
             }
-            let (listen, advertise, flag) = self.names;
             let address = self.listen.to_string();
             return Err(ConfigError::NoAddressForOthers {
                 listen,

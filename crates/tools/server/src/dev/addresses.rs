@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-use flotilla_cli::{OutputFormat, Table};
+use flotilla_cli::{OutputFormat, Table, current_context};
 use serde_json::{Value, json};
 
 use super::say;
@@ -64,6 +64,12 @@ impl Addresses {
             say(
                 "authentication is off: every client has full access; --set auth.enabled=on enables it",
             );
+        }
+        if let Some(context) = current_context() {
+            say(&format!(
+                "warning: commands go to the current context {context}; for this cluster, export FLOTILLA_BOOTSTRAP={}",
+                self.bootstrap()
+            ));
         }
         let line = match format {
             OutputFormat::Table => self.line(),

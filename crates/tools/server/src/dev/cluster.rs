@@ -136,6 +136,7 @@ impl Cluster {
         self.nodes[index] = NodeState::Down;
         let node = &self.plan.nodes[index];
         match ended {
+            Ok(status) if !self.announced => say(&format!("{} ended: {status}", node.name())),
             Ok(status) => {
                 let (name, settings) = (node.name(), node.settings_file());
                 let settings = settings.display();

@@ -41,7 +41,7 @@ pub(super) enum DevError {
     },
     #[error("cannot run the command for --topics")]
     ClientCommand(#[source] io::Error),
-    #[error("{} is not a valid topics file", file.display())]
+    #[error("cannot use {} as the topics file", file.display())]
     InvalidTopics { file: PathBuf },
     #[error("the cluster has not accepted {}", file.display())]
     TopicsRefused { file: PathBuf },
@@ -51,7 +51,7 @@ pub(super) enum DevError {
         #[source]
         source: io::Error,
     },
-    #[error("{name} did not start: see its log in {}", log.display())]
+    #[error("{name} did not start: see its log in {}; if a port is in use, --base-port 0 chooses free ones", log.display())]
     NotReady { name: String, log: PathBuf },
     #[error("all nodes have ended")]
     NoneLeft,

@@ -53,7 +53,7 @@ impl Plan {
             file: args.data_dir.clone(),
             source,
         })?;
-        let settings = args
+        let mut settings: Vec<_> = args
             .set
             .iter()
             .map(|pair| {
@@ -63,6 +63,10 @@ impl Plan {
             })
             .collect::<Option<_>>()
             .ok_or(DevError::SetSyntax)?;
+        // The ports of a development cluster are automatic anyway, and differ between its nodes.
+        settings.retain(|(key, value)| {
+            !(key.starts_with("listen.") && value.eq_ignore_ascii_case("auto"))
+        });
         let mut plan = Self {
             nodes: Vec::new(),
             settings,
@@ -331,7 +335,7 @@ impl NodePlan {
 /// Environment variables with settings of a single node must not apply to all nodes. Secrets are no settings. The health
 /// check of the image needs the ready file.
 pub(super) fn is_passed_to_nodes(variable: &str) -> bool {
-    !variable.starts_with("FLOTILLA_")
+    !variable.trim_start_matches('_').starts_with("FLOTILLA_")
         || variable.starts_with("FLOTILLA_SECRET_")
         || variable == "FLOTILLA_NODE_READY_FILE"
 }
