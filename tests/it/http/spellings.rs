@@ -44,7 +44,7 @@ async fn text_outside_of_ascii_is_the_same_in_headers_bodies_and_searches() {
 async fn settings_take_numbers_units_and_kafkas_names() {
     let cluster = Cluster::start(1).await;
     let address = &cluster.nodes()[0].http_address();
-    let config = json!({"retention.ms": "1d", "max_record_bytes": 4096, "protected": true, "retention_bytes": null});
+    let config = json!({"retention.ms": "1d", "max_record_bytes": 4096, "protected": true});
     let topic = send(
         address,
         post("/v1/topics", &json!({"name": "orders", "config": config})),

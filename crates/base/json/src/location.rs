@@ -3,13 +3,17 @@
 use crate::tokens::{TokenKind, Tokens};
 use crate::tree::unquoted;
 
+/// Raw values can be nested to any depth, and each level needs memory.
+const DEPTH_MAX: usize = 128;
+
 /// An array or object that is not complete yet, with its current member.
 enum Step {
     Index(usize),
     Key(Option<String>),
 }
 
-/// The keys and indexes that lead to the place of the error, such as `records[2].key`. Empty at the top level.
+/// The keys and indexes that lead to the place of the error, such as `records[2].key`. Empty at the top level, and after
+/// a value that is nested too deeply.
 pub fn path_of(json: &[u8], error: &serde_json::Error) -> String {
     let lines = json.split_inclusive(|byte| *byte == b'\n');
     let line_start: usize = lines
@@ -27,6 +31,9 @@ pub fn path_of(json: &[u8], error: &serde_json::Error) -> String {
             (TokenKind::Comma, Some(Step::Key(key))) => *key = None,
             (TokenKind::String, Some(Step::Key(key @ None))) => *key = Some(unquoted(token.text)),
             _ => {}
+        }
+        if open.len() > DEPTH_MAX {
+            return String::new();
         }
     }
     let steps = open.into_iter().map(|step| match step {

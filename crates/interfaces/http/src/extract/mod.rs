@@ -191,7 +191,10 @@ pub(crate) async fn read_json(request: Request, state: &HttpState) -> Result<Rea
 /// Serde refuses a repeated field, but keeps the last value of a repeated key of a map.
 fn read_body<T: DeserializeOwned>(text: &[u8]) -> Result<T, Problem> {
     let body = read_object("body", text)?;
-    match flotilla_json::find_duplicate(&String::from_utf8_lossy(text)) {
+    let json = String::from_utf8_lossy(text);
+    // This limits the depth of raw values, and so the memory of the search.
+    flotilla_json::check_readable(&json).map_err(|error| invalid_json("body", text, &error))?;
+    match flotilla_json::find_duplicate(&json) {
         Some(duplicate) => Err(Problem::invalid(format!("body: {duplicate}"))),
         None => Ok(body),
     }

@@ -7,6 +7,9 @@ use serde_json::value::RawValue;
 
 use crate::problem::Problem;
 
+/// The items of a list need far more memory than its text.
+const LIST_BYTES_MAX: usize = 64 << 10;
+
 /// Keys with their values: strings, numbers, booleans, lists of these, or null. The document of the API only names strings,
 /// because generators make awkward types of anything else.
 #[derive(Debug, Default, Deserialize)]
@@ -21,6 +24,17 @@ pub(crate) struct SettingChanges {
 }
 
 impl SettingsBody {
+    /// For something new, which has nothing to reset.
+    pub(crate) fn read_new(self) -> Result<BTreeMap<String, String>, Problem> {
+        let changes = self.read()?;
+        match changes.reset.first() {
+            Some(key) => Err(Problem::invalid(format!(
+                "{key} is null: leave it out to get its default"
+            ))),
+            None => Ok(changes.set),
+        }
+    }
+
     pub(crate) fn read(self) -> Result<SettingChanges, Problem> {
         let mut changes = SettingChanges::default();
         for (key, json) in self.0 {
@@ -30,7 +44,7 @@ impl SettingsBody {
             }
             let Some(value) = scalar(&json).or_else(|| list(&json)) else {
                 return Err(Problem::invalid(format!(
-                    "the value of {key} must be a string, a number, true or false"
+                    "the value of {key} must be a string, a number, true, false, or a short list of these"
                 )));
             };
             changes.set.insert(key, value);
@@ -49,6 +63,9 @@ fn scalar(json: &RawValue) -> Option<String> {
 }
 
 fn list(json: &RawValue) -> Option<String> {
+    if json.get().len() > LIST_BYTES_MAX {
+        return None;
+    }
     let items: Vec<&RawValue> = serde_json::from_str(json.get()).ok()?;
     let items: Option<Vec<_>> = items.into_iter().map(scalar).collect();
     Some(items?.join(","))

@@ -171,7 +171,7 @@ pub(crate) async fn create(
     let topic = NewTopic {
         partitions: body.partitions,
         replication_factor: body.replication_factor,
-        config: body.config.read()?.set,
+        config: body.config.read_new()?,
         ..NewTopic::new(name)
     };
     let admin = caller.client.admin();

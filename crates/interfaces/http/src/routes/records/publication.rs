@@ -5,7 +5,7 @@
 //! percent-encoded.
 
 use axum::body::Bytes;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
+use axum::http::{HeaderMap, HeaderName, header};
 use flotilla_client::{MESSAGE_ID_HEADER, PartitionIndex, ProducerRecord, Publication, TopicName};
 use flotilla_types::MessageId;
 use percent_encoding::percent_decode;
@@ -57,7 +57,9 @@ pub(crate) fn read_publication(
     let warnings = warnings(headers, &payload);
     let mut record = ProducerRecord::new(topic, payload);
     record.partition = partition(headers)?;
-    let key = headers.get(KEY).map(|key| encoding.decode(&KEY, key));
+    let key = headers
+        .get(KEY)
+        .map(|key| encoding.decode(&KEY, key.as_bytes()));
     record.key = key.transpose()?.map(Bytes::from);
     let given = message_id(headers, encoding)?;
     let id = given.clone().unwrap_or_else(new_message_id);
@@ -75,7 +77,11 @@ pub(crate) fn read_publication(
         } else if is_attribute || KEPT.contains(name) {
             record = record.header(name.as_str(), value.as_bytes().to_vec());
         } else if let Some(key) = name.as_str().strip_prefix(RECORD_HEADER) {
-            record = record.header(key, encoding.decode(name, value)?);
+            let key = String::from_utf8(encoding.decode(name, key.as_bytes())?);
+            let key = key.map_err(|_| {
+                Problem::invalid(format!("the name {name} is not percent-encoded UTF-8"))
+            })?;
+            record = record.header(key, encoding.decode(name, value.as_bytes())?);
         }
     }
     let mut publication = Publication::new(record);
@@ -96,8 +102,7 @@ impl Encoding {
         }
     }
 
-    fn decode(self, name: &HeaderName, value: &HeaderValue) -> Result<Vec<u8>, Problem> {
-        let value = value.as_bytes();
+    fn decode(self, name: &HeaderName, value: &[u8]) -> Result<Vec<u8>, Problem> {
         if self == Self::Bytes {
             return Ok(value.to_vec());
         }
@@ -130,7 +135,8 @@ fn type_header(headers: &HeaderMap) -> HeaderName {
 fn warnings(headers: &HeaderMap, payload: &[u8]) -> Vec<String> {
     let mut warnings = Vec::new();
     for (name, value) in headers {
-        let is_stored = name == KEY || name.as_str().starts_with(RECORD_HEADER);
+        let has_prefix = |prefix| name.as_str().starts_with(prefix);
+        let is_stored = name == KEY || has_prefix(RECORD_HEADER) || has_prefix(EVENT_ATTRIBUTE);
         if is_stored && str::from_utf8(value.as_bytes()).is_err() {
             warnings.push(format!(
                 "{name} is not UTF-8, so it differs from the same text of other clients: {HOW_TO_ENCODE}"
@@ -169,7 +175,7 @@ fn partition(headers: &HeaderMap) -> Result<Option<PartitionIndex>, Problem> {
 fn message_id(headers: &HeaderMap, encoding: Encoding) -> Result<Option<String>, Problem> {
     let read = |name: &HeaderName| match headers.get(name) {
         None => Ok(None),
-        Some(value) => read_message_id(name, &encoding.decode(name, value)?).map(Some),
+        Some(value) => read_message_id(name, &encoding.decode(name, value.as_bytes())?).map(Some),
     };
     match (read(&X_KB_MESSAGE_ID)?, read(&IDEMPOTENCY_KEY)?) {
         (Some(one), Some(other)) if one != other => Err(Problem::invalid(
@@ -193,6 +199,8 @@ fn read_message_id(name: &HeaderName, value: &[u8]) -> Result<String, Problem> {
 
 #[cfg(test)]
 mod tests {
+    use axum::http::HeaderValue;
+
     use super::*;
 
     fn read(
@@ -226,7 +234,7 @@ mod tests {
             ("flotilla-encoding", b"percent"),
             ("flotilla-key", b"%20Zo%C3%AB%2B"),
             ("idempotency-key", b"%C3%A4"),
-            ("flotilla-header-city", b"K%c3%b6ln"),
+            ("flotilla-header-%43it%c3%a9", b"K%c3%b6ln"),
             ("ce-source", b"a%20b"),
         ];
         let read = read(&fields, "").unwrap();
@@ -235,7 +243,7 @@ mod tests {
             Some(" Zoë+".as_bytes())
         );
         assert_eq!(read.id, "ä");
-        assert_eq!(values(&read, "city"), ["Köln".as_bytes()]);
+        assert_eq!(values(&read, "Cité"), ["Köln".as_bytes()]);
         assert_eq!(values(&read, "ce-source"), [b"a%20b"]);
         assert_eq!(read.warnings, None);
     }

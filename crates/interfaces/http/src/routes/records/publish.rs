@@ -86,7 +86,7 @@ impl PublishedBody {
         ("Flotilla-Header-*" = Option<String>, Header, description =
             "Header of the record. Its name is the part after `Flotilla-Header-`"),
         ("Flotilla-Encoding" = Option<String>, Header, description =
-            "With `percent`, the key, the message id and the values of `Flotilla-Header-*` are percent-encoded UTF-8. \
+            "With `percent`, the key, the message id and the names and values of `Flotilla-Header-*` are percent-encoded UTF-8. \
              Use it for text outside of ASCII"),
         ("Flotilla-Content-Type" = Option<String>, Header, description =
             "Media type of the record, for clients that cannot set `Content-Type`"),

@@ -114,7 +114,7 @@ impl ResultBody {
 impl NewSubscriptionBody {
     fn read(self) -> Result<NewSubscription, Problem> {
         let name = work_name(&self.name)?;
-        let mut config = self.config.read()?.set;
+        let mut config = self.config.read_new()?;
         if config
             .insert("endpoint".to_owned(), self.endpoint)
             .is_some()

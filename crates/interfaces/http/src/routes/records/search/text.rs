@@ -5,6 +5,8 @@ use memchr::memmem::{self, Finder};
 
 /// A string can contain JSON, whose strings can contain JSON again.
 const LEVELS_MAX: usize = 4;
+/// .NET writes the second form.
+const ESCAPED_QUOTES: [&str; 2] = [r#"\""#, r"\u0022"];
 
 /// The text as it was given, and without its own escape sequences, which a user may have copied from a record.
 pub(super) struct SearchedText(Vec<Finder<'static>>);
@@ -28,7 +30,11 @@ impl SearchedText {
         let Some(plain) = unescaped(field) else {
             return false;
         };
-        let has_json_in_string = || memmem::find(field, br#"\""#).is_some();
+        let has_json_in_string = || {
+            ESCAPED_QUOTES
+                .iter()
+                .any(|quote| memmem::find(field, quote.as_bytes()).is_some())
+        };
         self.is_written_in(&plain)
             || (levels > 1 && has_json_in_string() && self.is_escaped_in(&plain, levels - 1))
     }
@@ -44,6 +50,7 @@ mod tests {
             ("Zoë", r#"{"name":"Zoë"}"#),
             ("Zoë", r#"{"name":"Zo\u00EB"}"#),
             ("Zoë", r#"{"payload":"{\"name\":\"Zo\\u00eb\"}"}"#),
+            ("Zoë", r#"{"payload":"[\u0022Zo\\u00EB\u0022]"}"#),
             ("a/b <c>", r#""a\/b \u003cc\u003e""#),
             ("say \"😀\"", r#""say \"\ud83d\ude00\"""#),
             (r"C:\new", r#""C:\\new""#),
