@@ -20,7 +20,7 @@ spec:
           # A hook runs before the ConfigMap with the script exists or is updated. Kubernetes reads $$ as $.
           command: [sh, -c, {{ .Files.Get "files/node.sh" | replace "$" "$$" | toJson }}, node.sh, check-removals, {{ .Values.replicas | quote }}]
           env:
-            - {name: CLUSTER, value: {{ include "flotilla.name" . }}}
+            - {name: CLUSTER, value: {{ include "flotilla.name" . | quote }}}
             - {name: NODES_DOMAIN, value: {{ include "flotilla.domain" . }}}
             {{- include "flotilla.clientEnv" . | nindent 12 }}
           resources: {{ include "flotilla.jobResources" . }}

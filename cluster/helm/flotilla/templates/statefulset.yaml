@@ -61,7 +61,7 @@ spec:
             - {{ printf "--set=%s=%s" $key $value | quote }}
             {{- end }}
           env:
-            - {name: CLUSTER, value: {{ $name }}}
+            - {name: CLUSTER, value: {{ $name | quote }}}
             - {name: NODES_DOMAIN, value: {{ include "flotilla.domain" . }}}
             - name: NODE_ID
               valueFrom: {fieldRef: {apiVersion: v1, fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
