@@ -158,6 +158,10 @@ example-orders: dev ## Run and test the order system of the manual in Python, Ty
 	@.ci/languages openssl
 	@FLOTILLA_BIN=$(BINARY) python3 -B examples/orders/run.py $(LANGUAGES)
 
+.PHONY: example-testcontainers
+example-testcontainers: image ## Run the Testcontainers recipe of the manual with the image (needs Python)
+	@TESTCONTAINERS_RYUK_DISABLED=true .ci/with-docker examples/testcontainers/run
+
 .PHONY: example-outbox
 example-outbox: dev ## Run the outbox example, kill its parts, and compare orders and stock (ORDERS=; needs Go and PostgreSQL)
 	@FLOTILLA_BIN=$(BINARY) examples/outbox/run
@@ -319,6 +323,11 @@ test-first-steps: ## The same for the README and Getting started only
 .PHONY: test-clients
 test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run them with a node
 	@examples/languages/test $(BINARY)
+
+.PHONY: test-generated-clients
+test-generated-clients: dev ## Generate HTTP clients for Go, Java, Python and TypeScript, and call a node through each (CLIENTS="go java"; needs Go 1.23 or newer)
+	@.ci/languages
+	@python3 -B tests/generated/run.py $(BINARY) $(CLIENTS)
 
 .PHONY: test-services
 test-services: example-services ## Run the example of services, and test the Go module for services with real nodes

@@ -305,6 +305,8 @@ export interface components {
             value?: string | null;
             value_base64?: string | null;
         };
+        /** Format: int32 */
+        HeaderNumber: number;
         HistoryBody: {
             series: components["schemas"]["SeriesBody"][];
             times_ms: number[];

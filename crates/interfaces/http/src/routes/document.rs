@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri, header};
 use axum::response::IntoResponse;
-use serde_json::json;
+use serde_json::{Value, json};
 use utoipa::ToSchema;
 use utoipa::openapi::{Content, OpenApi, Ref, RefOr, Response};
 
@@ -22,10 +22,13 @@ impl ServedDocument {
     pub(super) fn new(mut document: OpenApi, has_tls: bool) -> Self {
         describe_errors(&mut document);
         document.info.version = env!("CARGO_PKG_VERSION").to_owned();
-        let json = document.to_json();
-        let json = json.expect("invariant: the document can be written as JSON");
+        let json = serde_json::to_value(document);
+        let mut json = json.expect("invariant: the document can be written as JSON");
+        describe_authentication(&mut json);
+        allow_new_fields(&mut json);
+        narrow_numeric_headers(&mut json);
         Self {
-            members: json[1..].to_owned(),
+            members: json.to_string()[1..].to_owned(),
             scheme: if has_tls { "https" } else { "http" },
         }
     }
@@ -53,7 +56,7 @@ pub(super) async fn serve(
 ) -> impl IntoResponse {
     let absolute = document.address(&uri, &headers);
     let urls = absolute.as_deref().into_iter().chain(["."]);
-    let servers: serde_json::Value = urls.map(|url| json!({ "url": url })).collect();
+    let servers: Value = urls.map(|url| json!({ "url": url })).collect();
     let text = format!("{{\"servers\":{servers},{}", document.members);
     ([(header::CONTENT_TYPE, "application/json")], text)
 }
@@ -76,6 +79,50 @@ fn describe_errors(document: &mut OpenApi) {
                     .content
                     .insert("application/problem+json".to_owned(), body.into());
             }
+        }
+    }
+}
+
+/// Generated clients get a setting for the token. The empty requirement makes it optional, because authentication can be off.
+fn describe_authentication(document: &mut Value) {
+    document["components"]["securitySchemes"]["bearer"] = json!({
+        "type": "http",
+        "scheme": "bearer",
+        "description": "An API key or an OpenID Connect token, if authentication is on",
+    });
+    document["security"] = json!([{ "bearer": [] }, {}]);
+}
+
+/// A later release can add fields to a response. JSON Schema allows them by default, but the Go and Java clients of OpenAPI
+/// Generator reject them unless the schema says so. This edits JSON, because utoipa has no such keyword beside `allOf`.
+fn allow_new_fields(document: &mut Value) {
+    let schemas = document["components"]["schemas"].as_object_mut();
+    let schemas = schemas.expect("invariant: the document has schemas");
+    for schema in schemas.values_mut().filter_map(Value::as_object_mut) {
+        if schema.contains_key("properties") || schema.contains_key("allOf") {
+            schema
+                .entry("additionalProperties")
+                .or_insert(Value::Bool(true));
+        }
+    }
+}
+
+/// openapi-python-client does not convert a header of the type "integer or null" to text, and the call fails. That type is
+/// released, so a reference narrows it. The generator prefers the reference.
+fn narrow_numeric_headers(document: &mut Value) {
+    document["components"]["schemas"]["HeaderNumber"] =
+        json!({ "type": "integer", "format": "int32", "minimum": 0 });
+    let paths = document["paths"].as_object_mut();
+    let paths = paths.expect("invariant: the document has paths");
+    let parameters = paths
+        .values_mut()
+        .filter_map(Value::as_object_mut)
+        .flat_map(|operations| operations.values_mut())
+        .filter_map(|operation| operation.get_mut("parameters")?.as_array_mut())
+        .flatten();
+    for parameter in parameters {
+        if parameter["in"] == "header" && parameter["schema"]["format"] == "int32" {
+            parameter["schema"]["allOf"] = json!([{ "$ref": "#/components/schemas/HeaderNumber" }]);
         }
     }
 }
