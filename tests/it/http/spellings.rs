@@ -61,7 +61,7 @@ async fn settings_take_numbers_units_and_kafkas_names() {
     assert_eq!(topic["config"]["retention_bytes"], "1073741824");
 
     let config = json!({"retry_delays_ms": [500, "1m"], "paused": true});
-    let new = json!({"name": "billing", "topic": "orders", "endpoint": "http://127.0.0.1:1/", "config": config});
+    let new = json!({"name": "billing", "topic": "orders", "endpoint": "http://127.0.0.1:9900/", "config": config});
     let subscription = send(address, post("/v1/subscriptions", &new)).await;
     assert_eq!(subscription["config"]["retry_delays_ms"], "500,60000");
 

@@ -252,12 +252,12 @@ async fn doctor_names_a_node_without_the_kafka_port_of_the_others() {
     let bootstrap = format!("--bootstrap={}", cluster.nodes()[0].client_address());
     let second = cluster.node_mut(NodeId::new(2));
     second.kill();
-    second.add_environment("FLOTILLA_LISTEN_KAFKA", "off");
+    second.add_environment("FLOTILLA_LISTEN_KAFKA", &second.kafka_address());
     second.start();
     until("doctor warns", Duration::from_secs(30), async || {
         let printed = flotilla(&["doctor", &bootstrap], "").await.stdout;
         printed
-            .contains("node 2 has no listen.kafka,")
+            .contains("node 1 has no listen.kafka,")
             .then_some(())
     })
     .await;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-use flotilla_harness::cluster::{Cluster, flotilla_binary};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla_binary};
 use tempfile::TempDir;
 use tokio::process::Command;
 
@@ -107,7 +107,7 @@ async fn bash_completes_commands_names_and_keys() {
     let setup = format!(
         "export FLOTILLA_BOOTSTRAP={address}; flotilla topic create orders; flotilla topic create prices
          flotilla group reset billing --topic orders --to earliest --yes
-         flotilla context set test --bootstrap {address}"
+         flotilla context set test --bootstrap {address}; touch ~/'my topics.yaml'"
     );
     printed(home, &setup).await;
 
@@ -125,6 +125,7 @@ async fn bash_completes_commands_names_and_keys() {
         ("--context test scheduled list --topic = pr", "prices"),
         ("topic create orders --config retention_m", "retention_ms="),
         ("--context test topic create or", ""),
+        (r"apply --file '~/my\ t'", "~/my topics.yaml"),
         ("--bootstrap 127.0.0.1 : 1 topic describe or", ""),
     ] {
         let script = format!(
@@ -138,7 +139,11 @@ async fn bash_completes_commands_names_and_keys() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_ports_of_a_node_are_named() {
-    let cluster = Cluster::start(1).await;
+    let cluster = Cluster::start_with(ClusterOptions {
+        node_count: 1,
+        settings: vec![("listen.kafka", String::new())],
+    })
+    .await;
     let node = &cluster.nodes()[0];
     let home = TempDir::new().unwrap();
     for (address, protocol) in [

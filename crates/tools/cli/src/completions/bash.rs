@@ -1,16 +1,16 @@
-//! Bash splits `127.0.0.1:7400` and `--context=live` into three words each, which would count as further arguments.
+//! Completion for bash. It splits `127.0.0.1:7400` and `--context=live` into three words each, which would count as further arguments.
 
 use std::ffi::OsString;
+use std::io;
 use std::path::Path;
-use std::{env, io};
 
 use clap::Command;
 use clap_complete::engine::complete;
 use clap_complete::env::EnvCompleter;
 
+const SCRIPT: &str = include_str!("script.bash");
 const BREAKS: [char; 2] = [':', '='];
 
-/// The script of `clap_complete`, with the words joined again.
 pub(super) struct Bash;
 
 impl EnvCompleter for Bash {
@@ -24,15 +24,16 @@ impl EnvCompleter for Bash {
 
     fn write_registration(
         &self,
-        variable: &str,
+        _: &str,
         name: &str,
-        binary: &str,
-        completer: &str,
+        _: &str,
+        _: &str,
         out: &mut dyn io::Write,
     ) -> io::Result<()> {
-        clap_complete::env::Bash.write_registration(variable, name, binary, completer, out)
+        out.write_all(SCRIPT.replace("PROGRAM", name).as_bytes())
     }
 
+    /// The last word is the one that bash replaces.
     fn write_complete(
         &self,
         command: &mut Command,
@@ -40,21 +41,25 @@ impl EnvCompleter for Bash {
         directory: Option<&Path>,
         out: &mut dyn io::Write,
     ) -> io::Result<()> {
-        let cursor = env::var("_CLAP_COMPLETE_INDEX").ok();
-        let cursor: usize = cursor
-            .and_then(|index| index.parse().ok())
-            .ok_or(io::ErrorKind::InvalidInput)?;
-        words.resize(cursor + 1, OsString::new());
-        let replaced_bytes = words[cursor].len();
+        let typed = words
+            .pop()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .replace('\\', "");
+        words.push(typed.clone().into());
         let words: Vec<_> = joined(words).into_iter().map(OsString::from).collect();
         let last = words.len() - 1;
-        let kept_bytes = words[last].len().saturating_sub(replaced_bytes);
-        let candidates = complete(command, words, last, directory)?;
-        let candidates = candidates
-            .iter()
-            .filter_map(|one| one.get_value().to_str()?.get(kept_bytes..));
-        let separator = env::var("_CLAP_IFS").unwrap_or_else(|_| "\n".to_owned());
-        write!(out, "{}", candidates.collect::<Vec<_>>().join(&separator))
+        let kept_bytes = words[last].len() - typed.len();
+        for candidate in complete(command, words, last, directory)? {
+            if let Some(text) = candidate
+                .get_value()
+                .to_str()
+                .and_then(|text| text.get(kept_bytes..))
+            {
+                writeln!(out, "{text}")?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -178,10 +178,7 @@ fn options_being_typed() -> Option<GlobalOptions> {
             } else {
                 value.to_owned()
             };
-            // The shell has not expanded anything yet.
-            options.push(
-                expand_home(value.trim_matches(['"', '\'']), &|name| env::var(name).ok()).ok()?,
-            );
+            options.push(expanded(&value)?);
         }
     }
     let matches = GlobalOptions::ignore_empty_variables(command)
@@ -191,4 +188,14 @@ fn options_being_typed() -> Option<GlobalOptions> {
     global.note_sources(&matches);
     contexts::apply(&mut global).ok()?;
     Some(global)
+}
+
+/// The shell has not expanded anything yet. `None` if the value is a variable that is not exported.
+fn expanded(value: &str) -> Option<String> {
+    let value = value.trim_matches(['"', '\'']);
+    let variable = |name: &str| env::var(name).ok();
+    match value.strip_prefix('$') {
+        Some(name) => variable(name.trim_matches(['{', '}'])),
+        None => expand_home(value, &variable).ok(),
+    }
 }

@@ -14,6 +14,8 @@ use clap_complete::{CompleteEnv, Shell};
 
 /// The variable with which a script asks for candidates. It is not a setting, so it does not begin with `FLOTILLA_`.
 const VARIABLE: &str = "_FLOTILLA_COMPLETE";
+/// That of `clap_complete` escapes `~`, and adds a space after `KEY=`.
+const ZSH_SCRIPT: &str = include_str!("script.zsh");
 const SHELLS: Shells<'static> = Shells(&[&bash::Bash, &Elvish, &Fish, &Powershell, &Zsh]);
 
 /// Print a shell completion script for `flotilla`, or write man pages
@@ -43,18 +45,13 @@ pub fn write_completions(
         .shell
         .expect("invariant: clap requires a shell without --man-dir");
     let name = command.get_name();
+    if shell == Shell::Zsh {
+        return out.write_all(ZSH_SCRIPT.replace("PROGRAM", name).as_bytes());
+    }
     let completer = SHELLS
         .completer(&shell.to_string())
         .ok_or(io::ErrorKind::Unsupported)?;
-    completer.write_registration(VARIABLE, name, name, name, out)?;
-    if shell == Shell::Zsh {
-        // As a file in `fpath`, the script is the function that must complete the first line.
-        writeln!(
-            out,
-            "[[ ${{funcstack[1]}} != _{name} ]] || _clap_dynamic_completer_{name} \"$@\""
-        )?;
-    }
-    Ok(())
+    completer.write_registration(VARIABLE, name, name, name, out)
 }
 
 /// If a completion script has started this process, prints the candidates and exits. Call it before any thread starts.
