@@ -26,6 +26,7 @@ const valueShown = (page) => page.getByRole('group', { name: 'Value' }).innerTex
 function column(page, table, title) {
   return page.getByRole('table', { name: table, exact: true }).evaluate(({ tHead, tBodies }, title) => {
     const index = [...tHead.rows[0].cells].findIndex((cell) => cell.textContent === title);
+    // biome-ignore lint/performance/useDomNodeTextContent: the test is about the text that is rendered
     return [...tBodies[0].rows].map((row) => row.cells[index].innerText.replace(/\s+/g, ' ').trim());
   }, title);
 }
@@ -214,7 +215,7 @@ describe('the display of data', () => {
 
   test('long names push neither columns nor buttons out of view', async (t) => {
     const { cluster } = suite;
-    const name = 'payments.settlement.'.repeat(5) + 'v1';
+    const name = `${'payments.settlement.'.repeat(5)}v1`;
     await cluster.createTopic(name, 1, { retention_bytes: String(100 * 2 ** 30) });
     await cluster.publish(name, [{ value: 'x' }]);
     await cluster.call('PUT', `/v1/groups/${name}/offsets`, {
