@@ -523,7 +523,7 @@ chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
 
 # The binary with defects is copied to another directory, and the normal one is built again, to prevent accidental use.
 .PHONY: chaos-defects
-chaos-defects: deps ## Check that chaos detects 12 planted defects in real nodes, in 25 minutes (needs root)
+chaos-defects: deps ## Check that chaos detects 15 planted defects in real nodes, in 30 minutes (needs root)
 	@.ci/deps e2fsprogs xfsprogs postgresql
 	@.ci/timed "build with defects" $(BUILD_OPTIMISED) flotilla --features planted-defects
 	@mkdir -p $(CACHE)/chaos-defects && cp $(OPTIMISED)/flotilla $(CACHE)/chaos-defects/flotilla
@@ -564,6 +564,13 @@ sim-transactions: ## Simulate transactions and conditional appends, from 1,500 s
 sim-archive: deps ## Simulate an archive with a faulty store, lost objects, jumps of clocks, twins and takeovers, from 1,500 seeds (SEEDS=)
 	@FLOTILLA_ARCHIVE_SEEDS=$(or $(SEEDS),1500) .ci/some-tests $(TEST) --lib -- --nocapture archive_has_no_gap no_disaster_
 
+# The other two packages have no library. They select the usual features of the dependencies, so that these are not compiled again.
+TEST_PUSH = $(CARGO) test --locked --lib --package flotilla-push --package flotilla --package flotilla-tests
+.PHONY: sim-queues
+sim-queues: deps ## Simulate a queue with faulty workers, failing saves, crashes and hand-overs, from 1,500 seeds, and check 3 planted defects (SEEDS=)
+	@FLOTILLA_QUEUE_SEEDS=$(or $(SEEDS),1500) .ci/some-tests $(TEST_PUSH) -- --nocapture simulated_queue_
+	@.ci/some-tests $(TEST_PUSH) --features flotilla-push/planted-defects -- --ignored --nocapture simulation_detects_planted_defects
+
 .PHONY: sim-short
 sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in 2 minutes
 	@$(MAKE) sim SEEDS=60
@@ -581,8 +588,14 @@ fuzz: deps ## Fuzz the parsers of record batches, requests, Kafka's protocol, li
 
 .PHONY: bench
 bench: build ## Measure speed and resource usage, beside Kafka and NATS where they apply (BENCH_ARGS=list, --help or --quick; NATS needs Go 1.26)
-	@.ci/languages kcat fio iproute2 libeatmydata1
+	@.ci/languages kcat fio iproute2 libeatmydata1 protobuf-compiler
 	@FLOTILLA_BIN=$(OPTIMISED)/flotilla python3 -B -m benches $(BENCH_ARGS)
+
+.PHONY: bench-jobs
+bench-jobs: $(if $(FLOTILLA_BIN),,build) ## Take 1,000,000 keyed jobs from a queue while nodes and workers are killed, then hold one for 10 minutes (FLOTILLA_BIN=, BENCH_ARGS=; needs Go 1.26)
+	@.ci/deps kcat protobuf-compiler python3
+	@python3 -B -m unittest --quiet benches.comparison.job_history_test
+	@FLOTILLA_BIN=$(or $(FLOTILLA_BIN),$(OPTIMISED)/flotilla) python3 -B -m benches jobs $(BENCH_ARGS)
 
 .PHONY: compare
 compare: ## Run `make bench` with the binary of a release, and write the figures into the documentation (BENCH_ARGS=)

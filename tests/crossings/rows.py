@@ -1,5 +1,6 @@
 """The rows of the table."""
 
+import json
 import secrets
 import time
 from contextlib import suppress
@@ -118,6 +119,68 @@ class DeadLetters(PushRow):
         if not status["open_requests"]:
             self.owner.post(f"{self.path}/redrive", {})
         return self.with_cause("kept" if "a" in self.dead_letters() else "lost", status["detail"])
+
+
+class Queues(Row):
+    """A queue whose worker holds `a` during the event, and has accepted `b`."""
+
+    title = "Queues"
+    outcome_of_a = ""
+
+    @property
+    def path(self) -> str:
+        return f"/v1/subscriptions/{self.name}"
+
+    def prepare(self) -> None:
+        self.create_queue()
+        self.received: list[Any] = []
+        # `a` is first, so that `new` has its offset in a topic that is created again.
+        self.a = self.write_and_lease("a")
+        self.accept(self.write_and_lease("b"))
+        self.received.clear()
+
+    def recreate(self) -> None:
+        self.owner.delete(self.path)
+        self.create_queue()
+
+    def proceed(self) -> None:
+        self.try_write("new")
+        self.admin.post(f"{self.path}/resume")
+
+    def observe(self) -> str:
+        self.outcome_of_a = self.outcome_of_a or self.accept(self.a)
+        for message in self.receive():
+            if (outcome := self.accept(message)) != "settled":
+                return f"a later lease is {outcome}"
+        names = [self.name_of(message) for message in self.received]
+        if any((message["id"] == self.a["id"]) != (self.name_of(message) == "a") for message in self.received):
+            return "wrong id"
+        outcome = f"a {self.outcome_of_a}, receives {listed(names)}"
+        if dead_letters := self.names(f"{self.name}_errors"):
+            outcome += f", dead letter {listed(dead_letters)}"
+        return self.with_cause(outcome, self.owner.get(self.path)["detail"])
+
+    def create_queue(self) -> None:
+        # No lease expires during the test.
+        config = {"delivery": "pull", "attempt_timeout_ms": "600000"}
+        self.owner.post("/v1/subscriptions", {"name": self.name, "topic": self.topic, "config": config})
+
+    def write_and_lease(self, name: str) -> Any:
+        self.write(name)
+        wait_until(f"{name} is leased", self.receive)
+        return self.received[-1]
+
+    def receive(self) -> list[Any]:
+        messages: list[Any] = self.owner.post(f"{self.path}/receive?max=10&wait=200ms")["messages"]
+        self.received += messages
+        return messages
+
+    def accept(self, message: Any) -> str:
+        (settlement,) = self.owner.post(f"{self.path}/settle", {"accept": [message["receipt"]]})["settlements"]
+        return str(settlement["outcome"])
+
+    def name_of(self, message: Any) -> str:
+        return self.name_in(json.loads(message["value"]))
 
 
 class Scheduled(Row):
@@ -410,6 +473,7 @@ ROWS: list[type[Row]] = [
     Groups,
     Subscriptions,
     DeadLetters,
+    Queues,
     Scheduled,
     Connectors,
     Inboxes,

@@ -18,6 +18,7 @@ mod kafka;
 mod log;
 mod operations;
 mod push;
+mod queues;
 mod reference_pages;
 mod releases;
 mod security;

@@ -10,7 +10,7 @@ use prost_build::{Method, Service, ServiceGenerator};
 const PACKAGED_ROOT: &str = "proto";
 /// For clones without symbolic links.
 const REPOSITORY_ROOT: &str = "../../../proto";
-const FILES: [&str; 35] = [
+const FILES: [&str; 37] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -26,6 +26,7 @@ const FILES: [&str; 35] = [
     "flotilla/v1/access.proto",
     "flotilla/v1/owners.proto",
     "flotilla/v1/subscriptions.proto",
+    "flotilla/v1/queues.proto",
     "flotilla/v1/scheduled.proto",
     "flotilla/v1/verifications.proto",
     "flotilla/v1/connectors.proto",
@@ -43,11 +44,12 @@ const FILES: [&str; 35] = [
     "flotilla/internal/v1/markers.proto",
     "flotilla/internal/v1/metadata_link.proto",
     "flotilla/internal/v1/peer.proto",
+    "flotilla/internal/v1/queues.proto",
     "flotilla/internal/v1/quota_link.proto",
     "flotilla/internal/v1/schedule.proto",
     "flotilla/internal/v1/transactions.proto",
 ];
-const PUBLIC_FILES: usize = 23;
+const PUBLIC_FILES: usize = 24;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);

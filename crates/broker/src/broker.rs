@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_identity::{IssuersError, ScramKey};
-use flotilla_local::LocalBroker;
+use flotilla_local::{LocalBroker, LocalQueues};
 use flotilla_net::Role;
 use flotilla_protocol::{ApiError, HISTORY_PERIOD, history_topic, scheduled_topic};
 use flotilla_quota::Account;
@@ -121,6 +121,11 @@ impl Broker {
     pub fn local_interface(&self) -> Arc<dyn LocalBroker> {
         let api = Arc::clone(&self.api);
         Arc::new(LocalInterface { api })
+    }
+
+    /// Where the queues that this node delivers get the calls of their workers.
+    pub fn local_queues(&self) -> LocalQueues {
+        self.api.queues.local.clone()
     }
 
     /// What a principal uses on this node, with its quotas.

@@ -86,6 +86,13 @@ pub(crate) const GROUP_EXPIRY_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 /// Maximum size of a command of the metadata group, in bytes. A log entry is replicated in a single message.
 pub(crate) const METADATA_COMMAND_BYTES_MAX: usize = 8 << 20;
 
+/// Maximum length of the name of a worker of a queue, in bytes.
+pub(crate) const QUEUE_WORKER_NAME_BYTES_MAX: usize = 255;
+/// Maximum number of members of a share group.
+pub(crate) const SHARE_GROUP_MEMBERS_MAX: usize = 1_000;
+/// Maximum memory of a node for the members of all share groups, in bytes.
+pub(crate) const SHARE_MEMBERS_BYTES_MAX: usize = 32 << 20;
+
 /// Maximum size of the state that the owner of a job reports, in bytes.
 pub(crate) const JOB_REPORT_BYTES_MAX: usize = 64 << 10;
 

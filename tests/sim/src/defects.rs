@@ -109,6 +109,8 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::FormClusterAlone => &["stopped"],
         // The simulation has no output. Only real nodes show it.
         Defect::BlockOnLog => &[],
+        // The simulation runs no subscriptions.
+        Defect::ConfirmUnsaved | Defect::DropExpired | Defect::LeaseKeyTwice => &[],
     }
 }
 

@@ -55,7 +55,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     // interfaces
     ("api-json", &["client", "doctor"]),
     ("doctor", &["client", "types"]),
-    ("http", &["api-json", "cdc-config", "client", "compute", "doctor", "filter", "identity", "ingress", "json", "net", "types"]),
+    ("http", &["api-json", "cdc-config", "client", "compute", "config", "doctor", "filter", "identity", "ingress", "json", "net", "types"]),
     ("ingress", &["client", "identity", "net", "quota", "types"]),
     ("kafka", &["batch", "client", "config", "identity", "ingress", "local", "net", "pages", "types"]),
     ("text", &["client", "ingress", "net", "types"]),
@@ -63,7 +63,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("cdc", &["cdc-config", "client", "compute", "json", "net", "postgres", "protocol", "secrets", "transforms", "types", "worker"]),
     ("monitor", &["client"]),
     ("postgres", &["net", "types"]),
-    ("push", &["client", "compute", "config", "filter", "net", "otlp", "secrets", "types", "worker"]),
+    ("push", &["client", "compute", "config", "filter", "local", "net", "otlp", "protocol", "secrets", "types", "worker"]),
     ("scheduler", &["batch", "client", "protocol", "types", "worker"]),
     ("transforms", &["cdc-config", "json"]),
     ("worker", &["client", "types"]),
@@ -186,7 +186,7 @@ fn dependencies_between_crates_match_the_tables() {
     assert_none(&manifests::check_folders(&manifests(), FOLDERS));
 }
 
-/// Checks that planted defects are available only in the simulated cluster, and in a broker that is built with them.
+/// Checks that planted defects are available only in the simulations, and in a broker that is built with them.
 #[test]
 fn only_the_simulation_turns_defects_on() {
     let manifests = Workspace::here().files(&["Cargo.toml"]).into_iter();
@@ -196,6 +196,7 @@ fn only_the_simulation_turns_defects_on() {
     let expected = [
         "crates/base/types/Cargo.toml",
         "crates/tools/server/Cargo.toml",
+        "crates/workers/push/Cargo.toml",
         "tests/sim/Cargo.toml",
     ];
     assert_eq!(paths, expected);

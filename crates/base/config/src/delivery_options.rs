@@ -1,22 +1,39 @@
-//! The keys of a subscription that decide when an endpoint counts as down. They need format level 2.
+//! The keys of a subscription that decide how its messages are delivered. `outage_after` needs format level 2, and the
+//! others need level 3.
 
+use flotilla_types::GroupId;
+
+use crate::DeliveryMode;
 use crate::key_table::{Key, key_table};
 use crate::subscription_values as values;
 
-/// How a subscription reacts to refusals.
+/// How a subscription delivers, and how it reacts to refusals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeliveryOptions {
+    /// `delivery`: `push` to an endpoint, or `pull` for a queue; default `push`.
+    pub mode: DeliveryMode,
     /// `outage_after`: number of different messages that the endpoint refuses in a row before it counts as down. 2 to
     /// 1,000, or `off`; default 10.
     pub outage_after: Option<u32>,
+    /// `share_group`: the share group whose Kafka consumers receive from this queue, or `off`; default `off`.
+    pub share_group: Option<GroupId>,
 }
 
 key_table! {
     DeliveryOptions:
+    DeliveryOptions::MODE_KEY => mode = DeliveryMode::Push, values::DELIVERY_MODE;
     "outage_after" => outage_after = Some(10), values::OUTAGE_COUNT_OR_OFF;
+    DeliveryOptions::SHARE_GROUP_KEY => share_group = None, values::GROUP_OR_OFF;
 }
 
 impl DeliveryOptions {
+    pub const MODE_KEY: &str = "delivery";
+    pub const SHARE_GROUP_KEY: &str = "share_group";
     pub(crate) const TABLE: &[Key<Self>] = TABLE;
+
+    /// Whether workers receive the messages, instead of an endpoint.
+    pub fn is_queue(&self) -> bool {
+        self.mode == DeliveryMode::Pull
+    }
 }

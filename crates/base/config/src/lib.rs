@@ -2,6 +2,7 @@
 //!
 //! This crate does no I/O. The settings of a node are in `crates/tools/server`.
 
+mod delivery_mode;
 mod delivery_options;
 mod delivery_order;
 mod endpoint_options;
@@ -24,6 +25,7 @@ mod topic_profile;
 pub mod topic_spelling;
 pub mod units;
 
+pub use delivery_mode::DeliveryMode;
 pub use delivery_options::DeliveryOptions;
 pub use delivery_order::DeliveryOrder;
 pub use endpoint_options::{ClientAuthentication, EndpointOptions, HeaderEncoding};

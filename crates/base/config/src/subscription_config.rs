@@ -91,7 +91,9 @@ pub enum SubscriptionConfigError {
         key: &'static str,
         expected: &'static str,
     },
-    #[error("the subscription has no endpoint: set endpoint to the URL that receives the messages")]
+    #[error(
+        "the subscription has no endpoint: set endpoint to the URL that receives the messages, or delivery=pull for a queue"
+    )]
     NoEndpoint,
     #[error("oauth_token_url requires a client secret: set oauth_client_secret")]
     NoClientSecret,

@@ -9,7 +9,28 @@ use crate::{
     SubscriptionConfigError, SubscriptionSecret,
 };
 
-/// The whole configuration of one push subscription, apart from its topic.
+const ENDPOINT: &str = "endpoint";
+const OFF: &str = "off";
+/// The endpoint in the [`SubscriptionConfig`] of a queue. Clients of earlier releases cannot list a subscription without one.
+const QUEUE_ENDPOINT: &str = "http://queue.invalid/";
+/// The keys that have an effect in a queue.
+const QUEUE_KEYS: [&str; 13] = [
+    "attempt_timeout_ms",
+    "backoff_max_ms",
+    "backoff_min_ms",
+    DeliveryOptions::MODE_KEY,
+    "filter",
+    "max_attempts",
+    "max_per_second",
+    "max_redrives",
+    "ordering",
+    "paused",
+    "retry_delays_ms",
+    "retry_policy",
+    DeliveryOptions::SHARE_GROUP_KEY,
+];
+
+/// The whole configuration of one subscription, apart from its topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SubscriptionSettings {
@@ -34,11 +55,20 @@ pub enum SubscriptionSettingsError {
         key: &'static str,
         needed: &'static str,
     },
+    #[error("{key} has no effect in a queue (delivery=pull): leave it out, or reset it")]
+    NotForQueue { key: &'static str },
     #[error("both {first} and {second} set the header Authorization: remove one of them")]
     TwoLogins {
         first: &'static str,
         second: &'static str,
     },
+}
+
+impl SubscriptionConfig {
+    /// False for a queue.
+    pub fn has_endpoint(&self) -> bool {
+        self.endpoint != QUEUE_ENDPOINT
+    }
 }
 
 impl SubscriptionSettings {
@@ -74,9 +104,9 @@ impl SubscriptionSettings {
         reset: impl IntoIterator<Item = &'a str>,
     ) -> Result<Self, SubscriptionSettingsError> {
         let is_first = |key: &str| SubscriptionConfig::KEYS.contains(&key);
-        let (set, later_set): (Vec<_>, Vec<_>) =
+        let (mut set, later_set): (Vec<_>, Vec<_>) =
             set.into_iter().partition(|(key, _)| is_first(key));
-        let (reset, later_reset): (Vec<_>, Vec<_>) =
+        let (mut reset, later_reset): (Vec<_>, Vec<_>) =
             reset.into_iter().partition(|key| is_first(key));
         let mut settings = self.clone();
         for key in later_reset {
@@ -87,7 +117,15 @@ impl SubscriptionSettings {
         for (key, value) in later_set {
             settings.set(key, value)?;
         }
-        settings.config = self.config.changed(set, reset)?;
+        if settings.delivery.is_queue() {
+            QUEUE_ENDPOINT.clone_into(&mut settings.config.endpoint);
+            set.retain(|entry| *entry != (ENDPOINT, OFF));
+            reset.retain(|key| *key != ENDPOINT);
+        } else if self.delivery.is_queue() {
+            settings.config.endpoint.clear();
+        }
+        settings.config = settings.config.changed(set, reset)?;
+        settings.check_queue_keys()?;
         settings.check_needed_keys()?;
         settings.check_logins()?;
         Ok(settings)
@@ -110,13 +148,31 @@ impl SubscriptionSettings {
 
     /// Every key with its value as `set` reads it, sorted.
     pub fn entries(&self) -> Vec<(&'static str, String)> {
-        sorted(self.config.entries(), self.later_entries())
+        let mut entries = sorted(self.config.entries(), self.later_entries());
+        for entry in entries
+            .iter_mut()
+            .filter(|entry| self.is_queue_endpoint(entry))
+        {
+            OFF.clone_into(&mut entry.1);
+        }
+        entries
+    }
+
+    /// Like [`entries`](Self::entries). A queue has only the keys that have an effect in it.
+    pub fn effective_entries(&self) -> Vec<(&'static str, String)> {
+        let mut entries = self.entries();
+        if self.delivery.is_queue() {
+            entries.retain(|(key, _)| QUEUE_KEYS.contains(key));
+        }
+        entries
     }
 
     /// The keys whose values are not the default, with their values. [`parse`](Self::parse) returns the same
     /// configuration for them.
     pub fn changed_entries(&self) -> Vec<(&'static str, String)> {
-        sorted(self.config.changed_entries(), self.changed_later_entries())
+        let mut entries = sorted(self.config.changed_entries(), self.changed_later_entries());
+        entries.retain(|entry| !self.is_queue_endpoint(entry));
+        entries
     }
 
     /// The keys that the first release lacks and whose values are not the default, with their values.
@@ -143,6 +199,27 @@ impl SubscriptionSettings {
         let delivery = DeliveryOptions::TABLE.iter();
         let delivery = delivery.map(|row| (row.name, (row.print)(&self.delivery)));
         endpoint.chain(delivery).collect()
+    }
+
+    fn is_queue_endpoint(&self, (key, value): &(&str, String)) -> bool {
+        self.delivery.is_queue() && *key == ENDPOINT && value == QUEUE_ENDPOINT
+    }
+
+    fn check_queue_keys(&self) -> Result<(), SubscriptionSettingsError> {
+        if self.delivery.is_queue() {
+            let mut keys = self.changed_entries().into_iter().map(|(key, _)| key);
+            return match keys.find(|key| !QUEUE_KEYS.contains(key)) {
+                Some(key) => Err(SubscriptionSettingsError::NotForQueue { key }),
+                None => Ok(()),
+            };
+        }
+        if self.delivery.share_group.is_some() {
+            return Err(SubscriptionSettingsError::Incomplete {
+                key: DeliveryOptions::SHARE_GROUP_KEY,
+                needed: "delivery=pull",
+            });
+        }
+        Ok(())
     }
 
     fn check_needed_keys(&self) -> Result<(), SubscriptionSettingsError> {
@@ -213,6 +290,39 @@ fn sorted(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn queue_needs_no_endpoint_and_stays_readable_for_earlier_clients() {
+        let queue = SubscriptionSettings::parse([("delivery", "pull")]).unwrap();
+        assert_eq!(queue.changed_entries(), [("delivery", "pull".to_owned())]);
+        let entries = queue.entries();
+        let entries = entries.iter().map(|(key, value)| (*key, value.as_str()));
+        assert_eq!(SubscriptionSettings::parse(entries).unwrap(), queue);
+        let earlier = queue.config.entries();
+        let earlier = earlier.iter().map(|(key, value)| (*key, value.as_str()));
+        assert!(SubscriptionConfig::parse(earlier).is_ok());
+    }
+
+    #[test]
+    fn change_of_delivery_drops_the_endpoint_and_refuses_keys_without_effect() {
+        let push =
+            SubscriptionSettings::parse([("endpoint", "http://a/"), ("format", "cloudevents")])
+                .unwrap();
+        assert_eq!(
+            push.changed([("delivery", "pull")], []),
+            Err(SubscriptionSettingsError::NotForQueue { key: "format" })
+        );
+        let queue = push.changed([("delivery", "pull")], ["format"]).unwrap();
+        assert_eq!(
+            queue.changed([("endpoint", "http://a/")], []),
+            Err(SubscriptionSettingsError::NotForQueue { key: "endpoint" })
+        );
+        assert_eq!(
+            queue.changed([], ["delivery"]),
+            Err(SubscriptionConfigError::NoEndpoint.into())
+        );
+        assert!(push.changed([("share_group", "workers")], []).is_err());
+    }
 
     fn parse(given: &[(&str, &str)]) -> Result<SubscriptionSettings, SubscriptionSettingsError> {
         let endpoint = [("endpoint", "https://example.com/hook")];

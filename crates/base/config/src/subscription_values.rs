@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use flotilla_types::GroupId;
 use flotilla_types::limits::FILTER_BYTES_MAX;
 
 use crate::key_table::Syntax;
@@ -10,7 +11,9 @@ use crate::limits::{
     PAUSE_AFTER_MS_MAX, RETRY_DELAY_MS_MAX, SECRETS_PER_SUBSCRIPTION_MAX,
     SUBSCRIPTION_IN_FLIGHT_MAX,
 };
-use crate::{DeliveryOrder, FixedHeader, MessageFormat, RetryPolicy, SubscriptionSecret};
+use crate::{
+    DeliveryMode, DeliveryOrder, FixedHeader, MessageFormat, RetryPolicy, SubscriptionSecret,
+};
 
 const OFF: &str = "off";
 
@@ -32,6 +35,11 @@ pub(crate) const BACKOFF: Syntax<Duration> = Syntax::new(
     print_millis,
 );
 
+pub(crate) const DELIVERY_MODE: Syntax<DeliveryMode> =
+    Syntax::new("push or pull", DeliveryMode::parse, |mode| {
+        mode.as_str().to_owned()
+    });
+
 pub(crate) const FILTER_OR_OFF: Syntax<Option<String>> = Syntax::new(
     "an expression with up to 2000 bytes, or off",
     |text| optional(text.trim(), expression),
@@ -42,6 +50,12 @@ pub(crate) const FORMAT: Syntax<MessageFormat> =
     Syntax::new("plain or cloudevents", MessageFormat::parse, |format| {
         format.as_str().to_owned()
     });
+
+pub(crate) const GROUP_OR_OFF: Syntax<Option<GroupId>> = Syntax::new(
+    "the id of a group, of letters, digits, dots, underscores and hyphens, or off",
+    |text| optional(text, |text| GroupId::parse(text).ok()),
+    print_optional,
+);
 
 pub(crate) const HEADERS: Syntax<Vec<FixedHeader>> = Syntax::new(
     "up to 16 of NAME=SECRET with commas between, such as X-Api-Key=file:api-key, or off; a name occurs once, and is not \

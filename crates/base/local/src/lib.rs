@@ -2,8 +2,11 @@
 //!
 //! The broker implements it with the code of its gRPC services, so access checks, quotas, metrics and error codes are the
 //! same. The interface authenticates the caller, and the broker trusts the principal that it is given.
+//!
+//! [`LocalQueues`] goes the other way: the broker passes the calls of workers to the queues that this node delivers.
 
 mod append;
+mod queues;
 mod read;
 
 use flotilla_protocol::ApiError;
@@ -14,6 +17,7 @@ pub use append::{
     Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, Appending,
     PendingAppend,
 };
+pub use queues::{Demand, LocalQueues, QueueCall, QueueCalls, QueueReply};
 pub use read::{LogOffsets, PartitionReader, ReadIsolation, ReadLimits, ReadResult, ReadTarget};
 
 /// The broker of this process.

@@ -54,6 +54,17 @@ pub const SERVICE_MESSAGES_PER_REQUEST_MAX: usize = 1_000;
 pub const SERVICE_CALL_MS_MAX: u32 = 60_000;
 /// Maximum number of combinations of sender, addressee and kind whose traffic a node counts separately.
 pub const SERVICE_GRAPH_EDGES_MAX: usize = 2_000;
+/// Maximum number of messages that a worker receives from a queue in one call.
+pub const QUEUE_RECEIVE_MESSAGES_MAX: u32 = 1_000;
+/// Maximum size of the messages that a worker receives from a queue in one call, in bytes. A single message can be larger.
+pub const QUEUE_RECEIVE_BYTES_MAX: u32 = 8 << 20;
+/// Maximum time for which a worker waits for a message of a queue in one call, in milliseconds.
+pub const QUEUE_WAIT_MS_MAX: u32 = 30_000;
+/// Maximum number of leased messages of a queue, and of settlements in one call.
+pub const QUEUE_LEASES_MAX: usize = 16_384;
+/// Maximum time that a call of a queue takes apart from its wait, in milliseconds. It covers a takeover by another node.
+pub const QUEUE_CALL_MS_MAX: u32 = 10_000;
+
 /// Maximum time to wait for a job that another process owns, in milliseconds.
 pub const JOB_WAIT_MS_MAX: u32 = 60_000;
 

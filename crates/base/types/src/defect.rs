@@ -107,6 +107,12 @@ defects! {
     FixedElectionTimeout = "fixed-election-timeout",
     /// A node waits until its log is read.
     BlockOnLog = "block-on-log",
+    /// A queue confirms an acceptance before it is saved.
+    ConfirmUnsaved = "confirm-unsaved",
+    /// A queue finishes a message whose lease has expired.
+    DropExpired = "drop-expired",
+    /// A queue leases the next message of a key while the one before it is leased.
+    LeaseKeyTwice = "lease-key-twice",
 }
 
 /// The injected defect, counted from 1, or 0 for none.

@@ -18,6 +18,7 @@ pub(crate) mod metadata;
 pub(crate) mod owners;
 pub(crate) mod producers;
 pub(crate) mod public_transactions;
+pub(crate) mod queues;
 pub(crate) mod quotas;
 pub(crate) mod records;
 pub(crate) mod recoveries;
@@ -26,6 +27,8 @@ pub(crate) mod scheduled;
 pub(crate) mod schemas;
 pub(crate) mod services;
 pub(crate) mod sessions;
+pub(crate) mod share_groups;
+mod share_settings;
 pub(crate) mod stored_work;
 pub(crate) mod subscriptions;
 pub(crate) mod topics;
@@ -41,10 +44,12 @@ use self::cluster::ClusterService;
 use self::groups::GroupService;
 use self::jobs::JobService;
 use self::metadata::MetadataService;
+use self::queues::QueueService;
 use self::records::ProduceService;
 use self::scheduled::ScheduledService;
 use self::services::{MessageService, RegistryService};
 use self::sessions::Sessions;
+use self::share_groups::ShareGroupService;
 use self::transactions::TransactionService;
 use crate::core::node::Node;
 
@@ -60,8 +65,10 @@ pub(crate) struct Api {
     pub(crate) messaging: Arc<MessageService>,
     pub(crate) metadata: Arc<MetadataService>,
     pub(crate) produce: ProduceService,
+    pub(crate) queues: Arc<QueueService>,
     pub(crate) registry: Arc<RegistryService>,
     pub(crate) scheduled: Arc<ScheduledService>,
+    pub(crate) share_groups: Arc<ShareGroupService>,
     pub(crate) transactions: Arc<TransactionService>,
 }
 
@@ -86,7 +93,9 @@ impl Api {
             backups: Arc::new(BackupService::new(node.clone(), transactions.clone())),
             cluster: Arc::new(ClusterService::new(node.clone())),
             messaging: Arc::new(messaging),
+            queues: Arc::new(QueueService::new(node.clone())),
             scheduled: Arc::new(scheduled),
+            share_groups: Arc::new(ShareGroupService::new(node.clone(), groups.clone())),
             node,
             sessions,
             groups,

@@ -19,7 +19,7 @@ use crate::RequestOutcomeBody;
 pub struct SubscriptionBody {
     name: String,
     topic: String,
-    /// All keys of the subscription configuration with their values.
+    /// All keys of the subscription configuration with their values. A queue has only those with an effect in it.
     config: BTreeMap<String, String>,
     /// The principal with whose rights the messages are read.
     creator: String,
@@ -104,7 +104,7 @@ impl SubscriptionBody {
 
 impl From<&DetailedSubscription> for SubscriptionBody {
     fn from(subscription: &DetailedSubscription) -> Self {
-        let config = subscription.settings().entries().into_iter();
+        let config = subscription.settings().effective_entries().into_iter();
         let requests = &subscription.details.requests;
         let mut open = requests.cancellations.clone();
         open.extend(subscription.work.requests.keys());

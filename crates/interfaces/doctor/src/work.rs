@@ -122,6 +122,8 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
             } else if state.detail.contains("cannot write to") {
                 let command = about("topic describe", dead_letter_topic(name), "");
                 finding.remedy("correct the schema or the settings of its dead-letter topic; delivery continues by itself", command);
+            } else if !subscription.config.has_endpoint() {
+                finding.remedy("see its state and its settings", describe);
             } else {
                 finding.remedy(
                     "repair its endpoint, and try it; delivery continues by itself",
@@ -146,7 +148,7 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
                 "subscription-lagging",
                 format!("subscription {name} lags{detail}: {waiting}"),
             );
-            finding.remedy("see the last answers of its endpoint", describe);
+            finding.remedy("see its latest attempts", describe);
         }
         SubscriptionPhase::Starting | SubscriptionPhase::Delivering => {}
     }

@@ -11,6 +11,8 @@ pub struct KafkaConfig {
     pub listener: KafkaListener,
     /// Whether a topic is created when a client asks for it or writes to it.
     pub creates_topics: bool,
+    /// Whether the first member of a share group creates its queue.
+    pub creates_queues: bool,
     /// The number of partitions of a new topic, unless the client chooses one.
     pub default_partitions: u32,
     /// Only reported to tools. The broker enforces it.
@@ -42,6 +44,7 @@ impl KafkaConfig {
             node,
             listener: KafkaListener::Main,
             creates_topics: true,
+            creates_queues: true,
             default_partitions: 1,
             transaction_timeout_max: Duration::from_secs(15 * 60),
             connections_max: 10_000,

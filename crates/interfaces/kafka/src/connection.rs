@@ -52,6 +52,7 @@ pub(crate) async fn serve(stream: impl Stream, session: Arc<Session>, stop: &Can
         }
     });
     repoll(serving).await;
+    handlers::share::on_closed(&session).await;
     if let owed @ 1.. = session.throttle.take_owed_bytes()
         && let Ok(allowance) = session.allowance()
     {
@@ -71,6 +72,7 @@ async fn exchange(
     let reading = async {
         let mut queue = ResponseQueue::new(queue, &session.throttle);
         read(socket, session, appender, &mut queue, &stop).await;
+        session.shares.ended.cancel();
         queue.release().await;
     };
     let writing = write(socket, session, pending);

@@ -17,3 +17,6 @@ pub(crate) const KAFKA_SESSION_PARTITIONS_MAX: usize = 10_000;
 pub(crate) const KAFKA_KEPT_PARTITIONS_MAX: usize = 131_072;
 /// Time after which the unused reader of a Kafka consumer may be closed, in milliseconds.
 pub(crate) const KAFKA_READER_IDLE_MS_MAX: u64 = 10_000;
+
+/// Maximum number of members of share groups whose heartbeats use one connection of a Kafka client.
+pub(crate) const KAFKA_SHARE_MEMBERS_MAX: usize = 8;

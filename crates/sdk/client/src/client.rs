@@ -303,6 +303,11 @@ impl Client {
         GroupConsumer::start(Arc::clone(&self.core), config)
     }
 
+    /// Returns the handle for the workers of a queue, which is a subscription with `delivery=pull`.
+    pub fn queue(&self, name: crate::WorkName) -> crate::Queue {
+        crate::Queue::new(Arc::clone(&self.core), name)
+    }
+
     /// Returns the handle for jobs, which are owned by one process at a time.
     pub fn jobs(&self) -> Jobs {
         Jobs::new(Arc::clone(&self.core))

@@ -83,6 +83,7 @@ mod node_channel;
 mod partition_name;
 mod producer;
 mod publish;
+mod queues;
 mod scheduled;
 mod services;
 mod stale_reads;
@@ -121,6 +122,10 @@ pub use producer::{
     Delivered, Delivery, Producer, ProducerConfig, ProducerOwner, ProducerRecord, SourceWriter,
 };
 pub use publish::{Publication, Published};
+pub use queues::{
+    LeasedMessage, Queue, QueueDescription, QueueLease, QueueWorker, ReceiveOptions, Received,
+    Settlement, SettlementOutcome,
+};
 pub use scheduled::{
     CanceledMessages, DiscardedMessages, FailedMessage, FailedPage, RedrivenMessages,
     ScheduleOutcome, Scheduled, ScheduledFilter, ScheduledList, ScheduledMessage, WaitingMessage,
@@ -138,9 +143,9 @@ pub use transactions::{Committed, Transaction, Transactions};
 pub use flotilla_batch::{Compression, Header};
 pub use flotilla_config::TopicConfig;
 pub use flotilla_config::{
-    ClientAuthentication, DeliveryOptions, DeliveryOrder, EndpointOptions, FixedHeader,
-    HeaderEncoding, MessageFormat, RetryPolicy, SubscriptionConfig, SubscriptionSecret,
-    SubscriptionSettings, SubscriptionSettingsError,
+    ClientAuthentication, DeliveryMode, DeliveryOptions, DeliveryOrder, EndpointOptions,
+    FixedHeader, HeaderEncoding, MessageFormat, RetryPolicy, SubscriptionConfig,
+    SubscriptionSecret, SubscriptionSettings, SubscriptionSettingsError,
 };
 pub use flotilla_config::{QuotaError, QuotaKind, QuotaLimits};
 pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, TlsError};

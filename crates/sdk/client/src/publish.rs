@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use flotilla_batch::limits::BATCH_RECORDS_MAX;
+use flotilla_batch::limits::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
 use flotilla_batch::{BatchError, Header};
 use flotilla_protocol::limits::PACKED_BATCH_BYTES_MAX;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::produce_request::Payload;
-use flotilla_types::limits::{PRODUCE_TIMEOUT_MS_MAX, RECORD_BYTES_MAX};
+use flotilla_types::limits::PRODUCE_TIMEOUT_MS_MAX;
 use flotilla_types::{MessageId, Offset, PartitionIndex, TopicName};
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -155,8 +155,9 @@ pub(crate) fn choose_partition<'a>(
         if let Some(id) = &publication.message_id {
             MessageId::check(id).map_err(|error| ClientError::invalid(error.to_string()))?;
         }
-        if publication.bytes() > RECORD_BYTES_MAX {
-            let (bytes, bytes_max) = (publication.bytes(), RECORD_BYTES_MAX);
+        // The size is an estimate, so the limit of a record is left to the node.
+        if publication.bytes() > BATCH_BYTES_MAX {
+            let (bytes, bytes_max) = (publication.bytes(), BATCH_BYTES_MAX);
             return Err(BatchError::TooLarge { bytes, bytes_max }.into());
         }
         let (topic, partition) = (&publication.record.topic, publication.record.partition);

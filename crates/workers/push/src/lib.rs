@@ -1,4 +1,4 @@
-//! Push delivery: sends the messages of a topic to an HTTP endpoint.
+//! Subscriptions: sends the messages of a topic to an HTTP endpoint, or leases them to the workers of a queue.
 //!
 //! ```text
 //!   subscriptions ──► worker ──► Delivery, on one node ──► endpoint
@@ -13,10 +13,11 @@
 //!
 //! `delivery` coordinates the parts. A message goes from `reading` to the `backlog`, and through `filtering` to `attempts`,
 //! which call the `endpoint` within the limits of `throttle`. After a failed attempt, `retries` schedules it again or
-//! hands it to `dead_letters`. `progress` stores the outcomes.
+//! hands it to `dead_letters`. `progress` stores the outcomes. In a queue, `leases` takes the place of `attempts`.
 //!
-//! This crate uses only the public client and does not depend on the broker.
+//! This crate does not depend on the broker. It uses the public client, and gets the calls of queues from the local interface.
 
+mod attempted;
 mod attempts;
 mod backlog;
 mod context;
@@ -25,8 +26,10 @@ mod delivery;
 mod endpoint;
 mod expiry;
 mod filtering;
+mod leases;
 mod limits;
 mod metadata_changes;
+mod pace;
 mod parked;
 mod pausing;
 mod progress;
@@ -34,8 +37,11 @@ mod reading;
 mod report;
 mod requests;
 mod retries;
+mod select;
 mod settings;
 mod subscriptions;
+#[cfg(test)]
+mod tests;
 mod throttle;
 mod topic;
 mod trace;

@@ -9,3 +9,9 @@ pub(crate) const SUBSCRIPTION_OPEN_MAX: usize = 100_000;
 pub(crate) const RESPONSE_EXCERPT_BYTES_MAX: usize = 1 << 10;
 /// Number of the latest rewinds and redrives of a subscription whose outcomes are kept.
 pub(crate) const REQUEST_OUTCOMES_MAX: usize = 16;
+/// Maximum number of calls that wait for the messages of one queue. Further ones are refused with `OVERLOADED`.
+pub(crate) const QUEUE_RECEIVERS_MAX: usize = 1_000;
+/// Maximum size of the leased messages of a queue, in bytes. It is a quarter of this while the node is short of memory.
+pub(crate) const QUEUE_LEASED_BYTES_MAX: usize = 128 << 20;
+/// Maximum time for which renewals keep a message of a queue leased, in milliseconds.
+pub(crate) const QUEUE_LEASE_MS_MAX: u64 = 12 * 60 * 60 * 1_000;

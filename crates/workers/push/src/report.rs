@@ -8,16 +8,15 @@ use flotilla_client::admin::{
     DeliveryAttempt, SubscriptionAnswer, SubscriptionPhase, SubscriptionState,
 };
 use flotilla_client::internal::subscription_report;
-use flotilla_client::{
-    ClientError, JobOwnership, NodeId, Offset, PartitionIndex, Timestamp, TopicName,
-};
+use flotilla_client::{ClientError, JobOwnership, NodeId, Offset, PartitionIndex, TopicName};
 use flotilla_filter::OverBudget;
 use flotilla_types::WorkName;
 use flotilla_worker::Clock;
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 use tokio::time::Instant;
 
-use crate::endpoint::{Ended, Verdict};
+use crate::attempted::Attempted;
+use crate::endpoint::Verdict;
 use crate::progress::{Ledger, MessagePlace};
 use crate::throttle::Restriction;
 use crate::topic::{Blocked, Lag, LagHistory};
@@ -189,34 +188,34 @@ impl Report {
         }
     }
 
-    pub(crate) fn note_attempt(
-        &mut self,
-        place: MessagePlace,
-        attempt: u32,
-        at: Timestamp,
-        duration: Duration,
-        ended: &Ended,
-    ) {
+    /// An attempt that was a request to the endpoint.
+    pub(crate) fn note_request(&mut self, attempted: &Attempted) {
+        let ended = &attempted.ended;
         let class = match ended.status {
             Some(status) => format!("{}xx", status / 100),
             None => "none".to_owned(),
         };
         counter!(ATTEMPTS, "subscription" => self.name.to_string(), "status" => class).increment(1);
-        match ended.status {
-            Some(200..300) => self.delivered += 1,
+        self.note_attempt(attempted);
+        self.last_cause = (ended.verdict != Verdict::Done).then(|| ended.cause());
+    }
+
+    pub(crate) fn note_attempt(&mut self, attempted: &Attempted) {
+        let (place, ended) = (attempted.operation.place(), &attempted.ended);
+        match (ended.status, ended.verdict) {
+            (Some(200..300), _) | (None, Verdict::Done) => self.delivered += 1,
             _ => self.refused += 1,
         }
         self.last_attempts.push_front(DeliveryAttempt {
             partition: place.source.partition,
             offset: place.offset,
-            attempt,
-            at,
-            duration,
+            attempt: attempted.attempt,
+            at: attempted.started_at,
+            duration: attempted.duration,
             status: ended.status,
             detail: ended.detail.clone(),
         });
         self.last_attempts.truncate(ATTEMPTS_KEPT);
-        self.last_cause = (ended.verdict != Verdict::Done).then(|| ended.cause());
     }
 
     pub(crate) fn last_cause(&self) -> Option<&str> {
@@ -288,6 +287,11 @@ impl Report {
 
     pub(crate) fn clear_failure(&mut self) {
         self.failure = None;
+    }
+
+    /// The age of the oldest unfinished message.
+    pub(crate) fn lag_age(&self) -> Duration {
+        self.lag.latest.age
     }
 
     pub(crate) fn blocked(&self) -> Option<Blocked> {

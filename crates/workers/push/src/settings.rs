@@ -33,6 +33,8 @@ pub(crate) enum Update {
     /// Another subscription has the name now.
     Recreated,
     OtherOwner,
+    /// The subscription has become a queue, or is none any more.
+    OtherMode,
     /// All nodes support unique ids now.
     Upgraded,
 }
@@ -110,6 +112,9 @@ impl Settings {
         }
         if owner_rights(&owned.owner).principal != self.owner {
             return Update::OtherOwner;
+        }
+        if owned.details.delivery.mode != self.details.delivery.mode {
+            return Update::OtherMode;
         }
         if owned.details.has_unique_ids && !self.details.has_unique_ids {
             return Update::Upgraded;

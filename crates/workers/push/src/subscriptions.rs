@@ -8,6 +8,7 @@ use flotilla_client::internal::{owner_rights, watch_owned_subscriptions};
 use flotilla_client::{
     Client, ClientError, JobName, NodeId, PartitionIndex, dead_letter_topic, progress_topic,
 };
+use flotilla_local::LocalQueues;
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
@@ -20,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::context::{Context, OwnedSubscription};
 use crate::delivery::Delivery;
 use crate::endpoint::{Recipients, Secrets};
+use crate::leases::{self, Leases};
 use crate::progress::Progress;
 use crate::report::{self, Report};
 use crate::settings::Settings;
@@ -43,9 +45,11 @@ pub struct PushConfig {
     pub secrets_directory: PathBuf,
     /// For secrets that are stored encrypted.
     pub secret_keys: Option<SecretKeys>,
+    /// Where the calls of workers arrive.
+    pub queues: LocalQueues,
 }
 
-struct Push {
+pub(crate) struct Push {
     client: Client,
     config: PushConfig,
     recording: Recording,
@@ -59,15 +63,11 @@ pub fn run(client: Client, config: PushConfig, stop: CancellationToken) -> BoxFu
 
 async fn supervise(client: Client, config: PushConfig, stop: CancellationToken) {
     report::describe_metrics();
+    leases::describe_metrics();
     let (configured, receiver) = watch::channel(Arc::default());
     let node = config.node;
-    let recording =
-        Recording::new(&client, node).expect("invariant: the settings of the producer are valid");
-    let push = Push {
-        client: client.clone(),
-        config,
-        recording: recording.clone(),
-    };
+    let push = Push::new(client.clone(), config);
+    let recording = push.recording.clone();
     let supervisor = Supervisor::new(Arc::new(push), client.clone(), node, receiver);
     let ended = CancellationToken::new();
     let delivering = async {
@@ -111,6 +111,16 @@ fn job_name(name: &WorkName) -> JobName {
 }
 
 impl Push {
+    pub(crate) fn new(client: Client, config: PushConfig) -> Self {
+        let recording = Recording::new(&client, config.node)
+            .expect("invariant: the settings of the producer are valid");
+        Self {
+            client,
+            config,
+            recording,
+        }
+    }
+
     async fn deliver(&self, assignment: &Assignment<OwnedSubscription>) -> Result<(), ClientError> {
         let owned = assignment.config.borrow().clone();
         let subscription = &owned.work;
@@ -128,6 +138,13 @@ impl Push {
                 .begin_unique_ids(&self.client, &subscription.topic)
                 .await?;
         }
+        let handed = progress.take_leases();
+        let leases = owned.details.delivery.is_queue().then(|| {
+            let calls = self.config.queues.open(name.clone());
+            let ownership = Arc::clone(&assignment.ownership);
+            let queue = (&name, subscription.created_at);
+            Leases::take_over(self.config.node, ownership, calls, queue, handed)
+        });
         let context = Context {
             node_client: self.client.clone(),
             client: match owner_rights(&owned.owner).principal.clone() {
@@ -171,6 +188,7 @@ impl Push {
             context,
             settings,
             progress,
+            leases,
             report,
             recorder,
             state_questions,

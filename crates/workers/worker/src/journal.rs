@@ -216,9 +216,14 @@ impl<P: Progress> Journal<P> {
         self.saved
     }
 
+    /// Number of events that a successor would miss.
+    pub fn unsaved_count(&self) -> u64 {
+        self.noted - self.saved
+    }
+
     /// Whether the limit of unsaved events is reached.
     pub fn is_behind(&self) -> bool {
-        self.noted - self.saved >= UNSAVED_MAX
+        self.unsaved_count() >= UNSAVED_MAX
     }
 
     pub fn failure(&self) -> Option<&str> {

@@ -83,7 +83,7 @@ async fn park<W: Work>(work: &W, assignment: Assignment<W::Config>, stops: u32) 
     let duration = Duration::from_millis(PARKING_FIRST_MS).saturating_mul(factor);
     let duration = duration.min(PARKING_MAX);
     let reason = format!(
-        "parked for {} min, because a node has stopped {stops} times in a row just after it took over",
+        "parked for {} min, because a node has stopped or hung {stops} times in a row just after it took over",
         duration.as_secs() / 60
     );
     tracing::error!(job = %assignment.ownership.job(), reason, "work is parked");

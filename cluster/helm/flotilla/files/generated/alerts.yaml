@@ -340,7 +340,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Subscription {{ $labels.subscription }} does not deliver'
-          description: 'Repair its endpoint. Resume it if it was paused. Run `flotilla doctor`.'
+          description: 'Repair its endpoint, if it has one. Resume it if it was paused. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#subscriptions'
       - alert: FlotillaSubscriptionLag
         expr: max without (instance) (flotilla_push_lag_seconds) > 900
@@ -348,7 +348,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Subscription {{ $labels.subscription }} is {{ $value | humanizeDuration }} behind'
-          description: 'Its endpoint is slow or refuses messages. Run `flotilla doctor`.'
+          description: 'Its endpoint or its workers are slow, absent or refuse messages. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#subscriptions'
       - alert: FlotillaConnectorFailing
         expr: >-

@@ -19,6 +19,7 @@ use super::pattern_rights::note_caller;
 use super::rebalance::rebalance;
 use super::service::GroupService;
 use crate::api::sessions::{Session, Sessions, read_client_name, read_session_timeout};
+use crate::api::stored_work::queues_of;
 use crate::core::call::{
     Access, Audit, Call, CoordinatorCall, RESPONSE_TIMEOUT, ToCoordinator, not_leader,
     remaining_wait_ms,
@@ -72,6 +73,7 @@ impl CoordinatorCall for v1::JoinGroupRequest {
         let subscription =
             check_subscription(self.subscription.unwrap_or_default(), origin).await?;
         let start = self.start.map(read_start).transpose()?;
+        refuse_share_group(node, coordinator, &group)?;
         let command = CoordinatorCommand::Join {
             group: group.clone(),
             member: member.clone(),
@@ -356,6 +358,25 @@ fn read_subscription(subscription: v1::Subscription) -> Result<Subscription, Api
             ))),
         },
     }
+}
+
+/// Fails for the first member of a consumer group whose id belongs to a share group. Both kinds would get every message.
+pub(super) fn refuse_share_group(
+    node: &Node,
+    coordinator: &Coordinator,
+    id: &GroupId,
+) -> Result<(), ApiError> {
+    let has_members = coordinator.look(|state| {
+        state
+            .group(id)
+            .is_some_and(|group| !group.members().is_empty())
+    });
+    if has_members || queues_of(&node.state(), id.as_str()).next().is_none() {
+        return Ok(());
+    }
+    Err(errors::invalid(format!(
+        "{id} is a share group: choose another id for the consumer group"
+    )))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The settings of groups with Kafka's consumer protocol. They are part of the metadata, because tools set them before a
+//! The settings of groups with Kafka's consumer protocol, and of share groups. They are part of the metadata, because tools set them before a
 //! group exists, and they outlast it.
 
 use std::collections::BTreeMap;
@@ -11,6 +11,7 @@ use flotilla_state::metadata::{KafkaAdminCommand, MetadataState};
 use flotilla_types::{ErrorCode, GroupId};
 
 use super::service::KafkaAdminService;
+use crate::api::share_settings::{SHARE_SETTINGS, apply_settings};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
 use crate::core::errors;
@@ -115,6 +116,7 @@ impl LocalCall for internal::ConfigureGroupRequest {
             check(name, *value)?;
         }
         if !self.dry_run {
+            apply_settings(&service.node, &group, &changes).await?;
             let command = KafkaAdminCommand::ConfigureGroup { group, changes };
             service.change(command).await?;
         }
@@ -123,12 +125,14 @@ impl LocalCall for internal::ConfigureGroupRequest {
 }
 
 fn check(name: &str, value: Option<u32>) -> Result<(), ApiError> {
-    let message = match RANGES.into_iter().find(|(known, _)| *known == name) {
+    let settings = || RANGES.into_iter().chain(SHARE_SETTINGS);
+    let message = match settings().find(|(known, _)| *known == name) {
         Some((_, range)) if value.is_none_or(|value| range.contains(&value)) => return Ok(()),
         Some((_, range)) => format!("{name} must be {} to {}", range.start(), range.end()),
-        None => format!(
-            "unknown setting {name}: a group has {SESSION_TIMEOUT} and {HEARTBEAT_INTERVAL}"
-        ),
+        None => {
+            let names: Vec<_> = settings().map(|(known, _)| known).collect();
+            format!("unknown setting {name}: a group has {}", names.join(", "))
+        }
     };
     Err(ApiError::new(ErrorCode::ConfigInvalid, message))
 }

@@ -9,7 +9,7 @@ use flotilla_types::WorkName;
 use super::plan::{ChangeKind, Field, Plan, Rules, rehearse};
 use super::wanted::Wanted;
 use crate::api::owners::{WrittenSecrets, authorize};
-use crate::api::stored_work::is_deleted;
+use crate::api::stored_work::{is_deleted, is_implicit_queue};
 use crate::api::{connectors, subscriptions};
 use crate::core::errors;
 use crate::core::node::Node;
@@ -33,7 +33,7 @@ pub(super) struct WorkStep {
 
 impl Plan {
     /// Deletes the subscriptions and connectors that the manifest does not name. Without a list of one kind, all of this
-    /// kind are kept.
+    /// kind are kept. So are the queues that share consumers have created, like the offsets of other groups.
     pub(super) fn prune_work(
         &mut self,
         wanted: &Wanted,
@@ -45,7 +45,10 @@ impl Plan {
                 continue;
             };
             let gone = rehearsal.work().of_kind(kind).filter(|(id, work)| {
-                !named.contains(&id.name) && !rules.spared.work.contains(id) && !is_deleted(work)
+                !named.contains(&id.name)
+                    && !rules.spared.work.contains(id)
+                    && !is_deleted(work)
+                    && !is_implicit_queue(id, work)
             });
             let gone: Vec<_> = gone.map(|(id, work)| (id.clone(), work.clone())).collect();
             for (id, work) in gone {

@@ -15,7 +15,7 @@ use flotilla_types::{ErrorCode, Principal};
 use super::needs::{Need, needs};
 use super::rights::Rights;
 use super::signing_secrets;
-use crate::api::stored_work::{is_deleted, is_property};
+use crate::api::stored_work::{is_deleted, is_property, queues_of, share_group_of, topic_of};
 use crate::core::errors;
 use crate::core::metadata::OWNERS_LEVEL;
 use crate::core::node::Node;
@@ -24,7 +24,7 @@ use crate::core::origin::Origin;
 /// The keys of a subscription that decide who receives its secrets.
 const RECIPIENT_KEYS: [&str; 3] = ["endpoint", "oauth_token_url", "tls_ca"];
 /// With the secrets and the keys above, these decide which data is sent, and with which authority.
-const CONTENT_KEYS: [&str; 7] = [
+const CONTENT_KEYS: [&str; 8] = [
     "basic_user",
     "filter",
     "oauth_audience",
@@ -32,6 +32,7 @@ const CONTENT_KEYS: [&str; 7] = [
     "oauth_client_id",
     "oauth_resource",
     "oauth_scope",
+    "share_group",
 ];
 
 /// The secrets in a configuration as its caller has written it, apart from references.
@@ -124,6 +125,7 @@ pub(crate) fn authorize(
     };
     Rights::of(node, &caller).require(needs(node, state, id, &draft))?;
     if id.kind == WorkKind::Subscription {
+        refuse_second_queue(state, id, &draft)?;
         signing_secrets::check_references(
             &draft,
             state.work().get(id),
@@ -221,6 +223,24 @@ pub(super) fn find<'a>(state: &'a MetadataState, id: &WorkId) -> Result<&'a Work
     let unknown =
         || errors::from_metadata_rejection(&MetadataRejection::UnknownWork { id: id.clone() });
     state.work().get(id).ok_or_else(unknown)
+}
+
+/// The members of a share group could not choose between two queues of a topic.
+fn refuse_second_queue(state: &MetadataState, id: &WorkId, draft: &Work) -> Result<(), ApiError> {
+    let Some(group) = share_group_of(draft) else {
+        return Ok(());
+    };
+    let topic = topic_of(draft);
+    let mut queues = queues_of(state, group);
+    let Some((other, _)) = queues.find(|(other, work)| *other != id && topic_of(work) == topic)
+    else {
+        return Ok(());
+    };
+    let message = format!(
+        "share group {group} already receives topic {topic} from queue {}: change or delete that one",
+        other.name
+    );
+    Err(ApiError::new(ErrorCode::SubscriptionExists, message))
 }
 
 /// A new connector continues with the slot of a deleted one. The changes that wait in it belong to the owner of that one.

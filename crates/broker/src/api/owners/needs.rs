@@ -11,7 +11,9 @@ use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataState, Work, WorkId, WorkKind};
 use flotilla_types::WorkName;
 
-use crate::api::stored_work::{START, TOPIC, generation_of, is_property, is_redrive};
+use crate::api::stored_work::{
+    START, TOPIC, generation_of, is_property, is_redrive, share_group_of,
+};
 use crate::core::node::Node;
 
 /// In the order in which missing rights are reported.
@@ -19,6 +21,8 @@ use crate::core::node::Node;
 pub(super) enum Need {
     /// Consuming the topic of a subscription.
     Source(String),
+    /// Consuming in the group whose members a queue serves.
+    ShareGroup(String),
     Secret(String),
     /// A file that no rule can name. Only administrators may use it.
     UnnamedFile(String),
@@ -32,6 +36,7 @@ impl Need {
     pub(super) fn access(&self) -> Option<(AccessAction, Resource<'_>)> {
         match self {
             Self::Source(topic) => Some((AccessAction::Consume, Resource::Topic(topic))),
+            Self::ShareGroup(group) => Some((AccessAction::Consume, Resource::Group(group))),
             Self::Secret(name) => Some((AccessAction::Use, Resource::Secret(name))),
             Self::DeadLetters(action, topic) => Some((*action, Resource::Topic(topic))),
             Self::UnnamedFile(_) | Self::Targets(_) => None,
@@ -58,6 +63,7 @@ impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Source(topic) => write!(f, "consume topic:{topic}"),
+            Self::ShareGroup(group) => write!(f, "consume group:{group}"),
             Self::Secret(name) => write!(f, "use secret:{name}"),
             Self::UnnamedFile(path) => write!(
                 f,
@@ -96,6 +102,7 @@ fn subscription_needs(
 ) -> BTreeSet<Need> {
     let mut needs = BTreeSet::new();
     needs.extend(work.config.get(TOPIC).cloned().map(Need::Source));
+    needs.extend(share_group_of(work).map(|group| Need::ShareGroup(group.to_owned())));
     let entries = work
         .config
         .iter()

@@ -23,7 +23,7 @@ use crate::core::origin::Origin;
 /// Number of partitions whose start offsets are looked up concurrently.
 const CONCURRENT_MAX: usize = 64;
 
-pub(super) async fn create_subscription(
+pub(crate) async fn create_subscription(
     node: &Node,
     request: v1::CreateSubscriptionRequest,
     origin: &Origin,
@@ -62,7 +62,7 @@ pub(super) async fn create_subscription(
     Ok(name)
 }
 
-pub(super) async fn delete_subscription(
+pub(crate) async fn delete_subscription(
     node: &Node,
     name: &WorkName,
     origin: &Origin,

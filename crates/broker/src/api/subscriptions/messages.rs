@@ -103,7 +103,7 @@ pub(super) fn subscription(
 /// The format in the metadata: `rewind time=MILLISECONDS`, `rewind offsets=0:7,1:9`, `redrive max=10`,
 /// `redrive forced=10`, `redrive counted=10` or `test messages=1`. Redrives can end with `rate=50 filter=EXPRESSION`.
 /// From format level 2 on, there are also `skip` with the targets of `rewind`, and `cancel redrives=all`.
-pub(super) fn write_request(request: &v1::SubscriptionRequest) -> Result<String, ApiError> {
+pub(crate) fn write_request(request: &v1::SubscriptionRequest) -> Result<String, ApiError> {
     let nothing =
         || errors::invalid("the request must be a rewind with a target, a redrive or a test");
     let target = |rewind: &Rewind| match rewind.to.as_ref().ok_or_else(nothing)? {

@@ -26,8 +26,9 @@ use flotilla_protocol::ApiError;
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::{ErrorCode, WorkName};
 
-pub(crate) use create::start_offsets;
-pub(crate) use messages::{Source, read_work, write_work};
+pub(crate) use create::{create_subscription, delete_subscription, start_offsets};
+pub(crate) use messages::{Source, read_work, write_request, write_work};
+pub(crate) use rewind::check_rewind;
 pub(crate) use secrets::{hide, seal};
 pub(crate) use service::SubscriptionService;
 pub(crate) use topics::DEAD_LETTER_RETENTION_MS;
@@ -71,6 +72,12 @@ fn checked(
     config: Result<SubscriptionSettings, SubscriptionSettingsError>,
 ) -> Result<SubscriptionSettings, ApiError> {
     config.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.to_string()))
+}
+
+pub(crate) fn unknown_subscription(name: &WorkName) -> ApiError {
+    let message =
+        format!("there is no subscription {name}: `subscription list` shows the subscriptions");
+    ApiError::new(ErrorCode::UnknownSubscription, message)
 }
 
 pub(crate) fn work_id(name: WorkName) -> WorkId {

@@ -1,4 +1,4 @@
-//! Hides the responses of an endpoint from callers that may not read the messages. An error often repeats the request.
+//! Hides the responses of an endpoint, and the reasons of workers, from callers that may not read the messages. An error often repeats the request.
 
 use flotilla_protocol::v1;
 
@@ -6,6 +6,15 @@ use flotilla_protocol::v1;
 const RESPONSE_PREFIX: &str = "the endpoint answered ";
 const STATUS_DIGITS: usize = 3;
 const HIDDEN: &str = "(the response is shown only to callers that may consume the topic)";
+const HIDDEN_REASON: &str = "(the reason is shown only to callers that may consume the topic)";
+
+pub(super) fn hide_reasons(state: &mut v1::SubscriptionState) {
+    for attempt in &mut state.last_attempts {
+        if !attempt.detail.is_empty() {
+            HIDDEN_REASON.clone_into(&mut attempt.detail);
+        }
+    }
+}
 
 pub(super) fn hide_responses(state: &mut v1::SubscriptionState) {
     for attempt in &mut state.last_attempts {

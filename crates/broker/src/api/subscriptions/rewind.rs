@@ -46,7 +46,7 @@ pub(super) async fn check_cancellation(node: &Node, name: &WorkName) -> Result<(
 }
 
 /// Fails if the target is not in the log. The node that delivers can only ignore it.
-pub(super) async fn check_rewind(
+pub(crate) async fn check_rewind(
     node: &Node,
     name: &WorkName,
     request: &v1::SubscriptionRequest,

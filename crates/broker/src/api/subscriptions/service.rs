@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flotilla_config::SubscriptionSettings;
 use flotilla_config::subscription_spelling::{exact_key, exact_settings};
+use flotilla_config::{DeliveryOptions, SubscriptionSettings};
 use flotilla_protocol::v1::subscription_request::{Kind, Mode};
 use flotilla_protocol::{ApiError, dead_letter_topic, progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
@@ -13,11 +13,14 @@ use tokio::time::Instant;
 
 use super::create::{create_subscription, delete_subscription};
 use super::effects::refuse_ineffective;
-use super::responses::hide_responses;
+use super::responses::{hide_reasons, hide_responses};
 use super::rewind::{check_cancellation, check_level, check_rewind};
-use super::{check_endpoint, check_filter, checked, messages, seal, trace, work_id};
+use super::{
+    check_endpoint, check_filter, checked, messages, seal, trace, unknown_subscription, work_id,
+};
 use crate::api::jobs::JobService;
 use crate::api::owners::{WrittenSecrets, allow_secrets, authorize};
+use crate::api::stored_work::is_queue;
 use crate::api::work::{
     CHANGE_TIMEOUT, finish_request, refuse_unconfirmed, request_as_owner, request_work,
     wait_for_work, wait_until_applied, work_states,
@@ -42,12 +45,10 @@ impl SubscriptionService {
     /// Returns a subscription from the metadata, without its state.
     fn find(&self, name: &WorkName) -> Result<v1::PushSubscription, ApiError> {
         let (id, state) = (work_id(name.clone()), self.node.state());
-        let work = state.work().get(&id).ok_or_else(|| {
-            let message = format!(
-                "there is no subscription {name}: `subscription list` shows the subscriptions"
-            );
-            ApiError::new(ErrorCode::UnknownSubscription, message)
-        })?;
+        let work = state
+            .work()
+            .get(&id)
+            .ok_or_else(|| unknown_subscription(name))?;
         messages::subscription(&self.node, &state, &id, work, false)
     }
 
@@ -124,6 +125,11 @@ impl SubscriptionService {
             }
             Some(Kind::Test(_)) => {
                 node.catch_up().await?;
+                if node.state().work().get(&id).is_some_and(is_queue) {
+                    return Err(errors::invalid(format!(
+                        "subscription {name} is a queue, and has no endpoint to test: `subscription receive {name}` gets a message"
+                    )));
+                }
                 allow_secrets(node, &id, origin)?;
                 request_work(node, id, text, origin).await
             }
@@ -315,7 +321,14 @@ impl LocalCall for v1::ListSubscriptionsRequest {
                 if let Some(state) = &mut subscription.state
                     && !(service.node).may(origin.caller(), AccessAction::Consume, topic)
                 {
-                    hide_responses(state);
+                    if subscription
+                        .later_config
+                        .contains_key(DeliveryOptions::MODE_KEY)
+                    {
+                        hide_reasons(state);
+                    } else {
+                        hide_responses(state);
+                    }
                 }
             }
         }

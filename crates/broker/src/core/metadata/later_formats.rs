@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_config::{
-    KafkaSetting, LocalRetention, SubscriptionSettings, TopicConfig, TopicProfile,
+    DeliveryOptions, KafkaSetting, LocalRetention, SubscriptionSettings, TopicConfig, TopicProfile,
 };
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessRule, ResourceKind};
@@ -20,6 +20,8 @@ const LEVEL: FormatLevel = FormatLevel::new(1);
 pub(crate) const OWNERS_LEVEL: FormatLevel = FormatLevel::new(2);
 /// From this format level on, subscriptions can have the later keys, and their messages have unique ids.
 pub(crate) const PUSH_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(2);
+/// From this format level on, a subscription can be a queue.
+const QUEUES_LEVEL: FormatLevel = FormatLevel::new(3);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -61,6 +63,14 @@ impl Node {
     /// Like [`Self::require_level`] for [`OWNERS_LEVEL`], with an error that clients do not retry until their deadline.
     pub(crate) async fn require_owners(&self, feature: &str) -> Result<(), ApiError> {
         let required = self.require_level(OWNERS_LEVEL, feature).await;
+        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    }
+
+    /// The same for [`QUEUES_LEVEL`].
+    pub(crate) async fn require_queues(&self) -> Result<(), ApiError> {
+        let required = self
+            .require_level(QUEUES_LEVEL, "queues and share groups")
+            .await;
         required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
     }
 
@@ -129,7 +139,10 @@ impl Node {
         if has_denials(command) {
             self.require_owners("rules that deny").await?;
         }
-        if let Some(key) = later_subscription_key(command) {
+        if subscription_key(command, |key| key == DeliveryOptions::MODE_KEY).is_some() {
+            self.require_queues().await?;
+        }
+        if let Some(key) = subscription_key(command, SubscriptionSettings::is_later) {
             let feature = format!("{key} of subscriptions");
             let required = self.require_level(PUSH_OPTIONS_LEVEL, &feature).await;
             required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
@@ -169,18 +182,18 @@ fn has_denials(command: &MetadataCommand) -> bool {
         if grant.iter().chain(revoke).any(AccessRule::is_denial))
 }
 
-/// Earlier releases cannot read a subscription with such a key.
-fn later_subscription_key(command: &MetadataCommand) -> Option<&str> {
+/// The first key of a subscription that `is_later` selects. Earlier releases cannot read a subscription with such a key.
+fn subscription_key(command: &MetadataCommand, is_later: fn(&str) -> bool) -> Option<&str> {
     match command {
         MetadataCommand::Work(
             WorkCommand::Create { id, config, .. } | WorkCommand::Configure { id, config, .. },
         ) if id.kind == WorkKind::Subscription => {
             let mut keys = config.keys().map(String::as_str);
-            keys.find(|key| SubscriptionSettings::is_later(key))
+            keys.find(|key| is_later(key))
         }
-        MetadataCommand::Together { commands, .. } => {
-            commands.iter().find_map(later_subscription_key)
-        }
+        MetadataCommand::Together { commands, .. } => commands
+            .iter()
+            .find_map(|command| subscription_key(command, is_later)),
         _ => None,
     }
 }

@@ -69,7 +69,8 @@ pub use self::metrics::MetricsText;
         (name = "schemas", description = "JSON Schemas of topics"),
         (name = "groups", description = "Consumer groups, their offsets and their lag"),
         (name = "transactions", description = "Write to several topics and commit offsets, all or nothing"),
-        (name = "subscriptions", description = "Delivery of messages to HTTP endpoints"),
+        (name = "subscriptions", description = "Delivery of messages to HTTP endpoints and to queues"),
+        (name = "queues", description = "Receive messages from a queue, and settle them"),
         (name = "connectors", description = "Changes of PostgreSQL tables as records"),
         (name = "services", description = "The registry of services, their health, and messages and calls between them"),
         (name = "cluster", description = "Nodes, partitions, and problems with their remedies"),
@@ -152,6 +153,9 @@ fn api() -> OpenApiRouter<HttpState> {
             subscriptions::cancel_redrives
         ))
         .routes(routes!(subscriptions::test))
+        .routes(routes!(subscriptions::queues::receive))
+        .routes(routes!(subscriptions::queues::settle))
+        .routes(routes!(subscriptions::queues::leases))
         .routes(routes!(owners::set_for_subscription))
         .routes(routes!(owners::set_for_connector))
         .routes(routes!(connectors::list, connectors::create))

@@ -105,6 +105,13 @@ apis! {
     69 ConsumerGroupDescribe 0 to 1, flexible from 0;
     74 ListConfigResources 0 to 1, flexible from 0;
     75 DescribeTopicPartitions 0 to 0, flexible from 0;
+    76 ShareGroupHeartbeat 1 to 1, flexible from 0;
+    77 ShareGroupDescribe 1 to 1, flexible from 0;
+    78 ShareFetch 1 to 2, flexible from 0;
+    79 ShareAcknowledge 1 to 2, flexible from 0;
+    90 DescribeShareGroupOffsets 0 to 1, flexible from 0;
+    91 AlterShareGroupOffsets 0 to 0, flexible from 0;
+    92 DeleteShareGroupOffsets 0 to 0, flexible from 0;
 }
 
 impl VersionedField {

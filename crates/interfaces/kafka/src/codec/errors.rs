@@ -25,6 +25,7 @@ impl KafkaError {
     pub(crate) const ILLEGAL_GENERATION: Self = Self(22);
     pub(crate) const INCONSISTENT_GROUP_PROTOCOL: Self = Self(23);
     pub(crate) const INVALID_GROUP_ID: Self = Self(24);
+    pub(crate) const UNKNOWN_MEMBER_ID: Self = Self(25);
     pub(crate) const INVALID_SESSION_TIMEOUT: Self = Self(26);
     pub(crate) const TOPIC_AUTHORIZATION_FAILED: Self = Self(29);
     pub(crate) const GROUP_AUTHORIZATION_FAILED: Self = Self(30);
@@ -78,6 +79,9 @@ impl KafkaError {
     pub(crate) const MISMATCHED_ENDPOINT_TYPE: Self = Self(114);
     pub(crate) const UNSUPPORTED_ENDPOINT_TYPE: Self = Self(115);
     pub(crate) const TRANSACTION_ABORTABLE: Self = Self(120);
+    pub(crate) const INVALID_RECORD_STATE: Self = Self(121);
+    pub(crate) const SHARE_SESSION_NOT_FOUND: Self = Self(122);
+    pub(crate) const INVALID_SHARE_SESSION_EPOCH: Self = Self(123);
     pub(crate) const INVALID_REGULAR_EXPRESSION: Self = Self(128);
 
     pub(crate) fn of(error: &ClientError) -> Self {

@@ -7,12 +7,15 @@ use crate::codec::writer::Writer;
 
 /// The first version with features.
 const FEATURES_SINCE: i16 = 3;
-/// Kafka's features with their levels. Clients choose the protocol for transactions by the second one. The first one is the
+/// Kafka's features with their levels. Clients choose the protocol for transactions by the last one. The first one is the
 /// level of Kafka 4.0, which brought that protocol.
-pub(super) const FEATURES: [(&str, i16); 2] =
-    [("metadata.version", 25), ("transaction.version", 2)];
+pub(super) const FEATURES: [(&str, i16); 3] = [
+    ("metadata.version", 25),
+    ("share.version", 1),
+    ("transaction.version", 2),
+];
 /// Clients use the features with the highest epoch. It must be raised whenever [`FEATURES`] changes.
-const FEATURES_EPOCH: i64 = 1;
+const FEATURES_EPOCH: i64 = 2;
 
 pub(super) async fn handle(call: &Call, response: &mut Writer) -> Handled {
     write(response, KafkaError::NONE);

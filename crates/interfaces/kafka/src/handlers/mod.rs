@@ -21,6 +21,7 @@ mod records;
 mod repeats;
 mod response_error;
 mod sasl;
+pub(crate) mod share;
 mod topic_key;
 mod topics;
 mod transactions;
@@ -248,6 +249,15 @@ impl Call {
             | Api::ListTransactions
             | Api::DescribeProducers
             | Api::WriteTxnMarkers => transactions::handle(self, client, request, response).await,
+            Api::ShareGroupHeartbeat
+            | Api::ShareGroupDescribe
+            | Api::ShareFetch
+            | Api::ShareAcknowledge
+            | Api::DescribeShareGroupOffsets
+            | Api::AlterShareGroupOffsets
+            | Api::DeleteShareGroupOffsets => {
+                share::handle(self, client, request, response).boxed().await
+            }
             Api::DescribeAcls => access::describe(client, request, response).await,
             Api::CreateAcls => access::create(client, request, response).await,
             Api::DeleteAcls => access::delete(client, request, response).await,

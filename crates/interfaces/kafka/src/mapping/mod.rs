@@ -2,6 +2,7 @@
 
 pub(crate) mod acl;
 pub(crate) mod broker_settings;
+pub(crate) mod group_values;
 pub(crate) mod quotas;
 pub(crate) mod setting;
 pub(crate) mod topic_settings;

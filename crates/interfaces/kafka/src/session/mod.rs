@@ -6,6 +6,7 @@ pub(crate) mod member_ids;
 pub(crate) mod produce_order;
 pub(crate) mod recoveries;
 pub(crate) mod sasl;
+pub(crate) mod share;
 pub(crate) mod throttle;
 pub(crate) mod topic_ids;
 mod transaction;
@@ -34,6 +35,7 @@ use crate::session::member_ids::MemberIds;
 use crate::session::produce_order::ProduceOrder;
 use crate::session::recoveries::KnownRecoveries;
 use crate::session::sasl::{Expected, Mechanism};
+use crate::session::share::Shares;
 use crate::session::throttle::Throttle;
 use crate::session::topic_ids::TopicNames;
 use crate::session::transaction::KnownTransaction;
@@ -49,6 +51,7 @@ pub(crate) struct Session {
     pub(crate) topic_names: TopicNames,
     pub(crate) recoveries: KnownRecoveries,
     pub(crate) fetches: Fetches,
+    pub(crate) shares: Shares,
     pub(crate) transaction: KnownTransaction,
     pub(crate) member_ids: Arc<MemberIds>,
     pub(crate) produce_order: Mutex<ProduceOrder>,
@@ -119,6 +122,7 @@ impl Session {
             topic_names: TopicNames::default(),
             recoveries: KnownRecoveries::default(),
             fetches: Fetches::default(),
+            shares: Shares::default(),
             transaction: KnownTransaction::new(),
             redirected_at: Mutex::new(Instant::now()),
             member_ids,

@@ -154,6 +154,8 @@ const fn is_free(api: Api) -> bool {
             | Api::Heartbeat
             | Api::LeaveGroup
             | Api::ConsumerGroupHeartbeat
+            | Api::ShareGroupHeartbeat
+            | Api::ShareAcknowledge
             | Api::OffsetCommit
             | Api::AddOffsetsToTxn
             | Api::TxnOffsetCommit

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_config::{DeliveryOptions, EndpointOptions, SubscriptionConfig, SubscriptionSettings};
+use flotilla_config::{
+    DeliveryMode, DeliveryOptions, EndpointOptions, SubscriptionConfig, SubscriptionSettings,
+};
 use flotilla_protocol::v1::create_subscription_request::{Earliest, Start};
 use flotilla_protocol::{ApiError, v1};
 use flotilla_types::{ErrorCode, Timestamp, TopicName, WorkName};
@@ -20,7 +22,7 @@ use crate::{ClientError, Offset, PartitionIndex};
 pub struct NewSubscription {
     pub name: WorkName,
     pub topic: TopicName,
-    /// Keys of [`SubscriptionSettings`] and their values. `endpoint` is required.
+    /// Keys of [`SubscriptionSettings`] and their values. `endpoint` is required, unless `delivery` is `pull`.
     pub config: BTreeMap<String, String>,
     /// Default: [`SubscriptionStart::Latest`].
     pub start: SubscriptionStart,
@@ -133,10 +135,24 @@ impl NewSubscription {
             start: SubscriptionStart::default(),
         }
     }
+
+    /// A subscription without an endpoint, from which workers receive with [`Client::queue`](crate::Client::queue).
+    pub fn queue(name: WorkName, topic: TopicName) -> Self {
+        let mode = (
+            DeliveryOptions::MODE_KEY.to_owned(),
+            DeliveryMode::Pull.as_str().to_owned(),
+        );
+        Self {
+            name,
+            topic,
+            config: BTreeMap::from([mode]),
+            start: SubscriptionStart::default(),
+        }
+    }
 }
 
 impl Admin {
-    /// Creates a subscription, which delivers the messages of a topic to an endpoint.
+    /// Creates a subscription, which delivers the messages of a topic to an endpoint or to workers.
     pub async fn create_subscription(
         &self,
         new: NewSubscription,

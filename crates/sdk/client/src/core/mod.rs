@@ -185,6 +185,22 @@ impl Core {
         ))
     }
 
+    /// Like [`call_slow`](Self::call_slow), for a call that the node may hold for `wait`. That does not count for the deadline.
+    pub(crate) fn call_waiting<'a, C: IntoCall<'a>>(
+        &'a self,
+        wait: Duration,
+        response_timeout: Duration,
+        call: C,
+    ) -> ResponseFuture<'a, C::Response, ClientError> {
+        let deadline = deadline::after(self.deadline(), wait);
+        ResponseFuture::new(self.call_encoded(
+            deadline,
+            wait + response_timeout,
+            Repeat::Always,
+            call.into_call(),
+        ))
+    }
+
     /// Like [`call`](Self::call) with [`Repeat::Always`]. `None` if the node runs a release that does not have the call.
     pub(crate) async fn call_if_supported<R>(
         &self,

@@ -4,6 +4,7 @@ mod admin;
 pub mod backups;
 pub mod kafka_admin;
 pub mod kafka_transactions;
+pub mod share_groups;
 
 use std::collections::BTreeMap;
 

@@ -301,6 +301,12 @@ pub(super) const ALL: &[Dashboard] = &[
     ], charts: &[
         chart("Attempts", "cps", "{{subscription}}: {{status}}",
             "sum by (subscription, status) (rate(flotilla_push_attempts_total{$selected}[$interval]))"),
+        chart("Attempts in queues", "cps", "{{subscription}}: {{outcome}}",
+            "sum by (subscription, outcome) (rate(flotilla_queue_attempts_total{$selected}[$interval]))"),
+        chart("Leased messages", "short", "{{subscription}}",
+            "sum by (subscription) (flotilla_queue_leased_messages{$selected})"),
+        chart("Refused settlements", "cps", "{{subscription}}",
+            "sum by (subscription) (rate(flotilla_queue_refused_settlements_total{$selected}[$interval]))"),
         chart("Lag in messages", "short", "{{subscription}}",
             "max by (subscription) (flotilla_push_lag_messages{$selected})"),
         chart("Lag in time", "s", "{{subscription}}",

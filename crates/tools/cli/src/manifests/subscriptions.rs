@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_client::admin::SubscriptionSpec;
-use flotilla_client::{SubscriptionSettings, TopicName, WorkName};
+use flotilla_client::{DeliveryOptions, SubscriptionSettings, TopicName, WorkName};
 use flotilla_config::subscription_spelling::exact_value;
 use flotilla_config::units::whole_number;
 
@@ -42,7 +42,9 @@ fn read_one(
     diagnostics: &mut Diagnostics,
 ) -> Option<Named<SubscriptionSpec>> {
     let position = section.position;
-    for key in [NAME, TOPIC, ENDPOINT] {
+    // A queue has no endpoint.
+    let endpoint = (!section.has(DeliveryOptions::MODE_KEY)).then_some(ENDPOINT);
+    for key in [NAME, TOPIC].into_iter().chain(endpoint) {
         if !section.has(key) {
             diagnostics.add(position, format_args!("the subscription has no {key}"));
         }

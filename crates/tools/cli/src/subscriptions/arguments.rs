@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use flotilla_client::{PartitionIndex, TopicName, WorkName};
 
 use super::options::ConfigOptions;
+use super::queues::{ReceiveArgs, SettleArgs};
 use crate::access::OwnerArgs;
 use crate::prompt::Confirmation;
 use crate::records::Start;
@@ -15,7 +16,7 @@ const REWIND_MAX: Duration = Duration::from_secs(87_600 * 3_600);
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum SubscriptionCommand {
-    /// Deliver the messages of a topic to an HTTP endpoint
+    /// Deliver the messages of a topic to an HTTP endpoint, or create a queue for them
     ///
     /// On a terminal, the command asks for missing values. It waits up to 3 seconds for the start, and warns if the
     /// subscription cannot deliver.
@@ -38,7 +39,7 @@ pub enum SubscriptionCommand {
     SetOwner(OwnerArgs),
     /// Stop deliveries until `subscription resume`
     Pause(NameArgs),
-    /// Continue deliveries; messages that wait for a retry are attempted at once
+    /// Continue deliveries; messages that wait for a retry are attempted at once, except in a queue
     Resume(NameArgs),
     /// Deliver messages again that were delivered before, or skip messages
     Rewind(RewindArgs),
@@ -52,6 +53,16 @@ pub enum SubscriptionCommand {
     /// The message has the header X-KB-Test and changes no progress. It is also sent while the subscription is paused. The
     /// exit code is 1 if the endpoint does not accept the message.
     Test(NameArgs),
+    /// Lease messages of a queue, and print them with their receipts
+    ///
+    /// A message comes again unless it is settled before its lease expires. With `--output json`, each message is a line.
+    Receive(ReceiveArgs),
+    /// Accept, release, reject or renew leased messages of a queue
+    ///
+    /// The exit code is 6 if some receipts were refused, and 1 if all were.
+    Settle(SettleArgs),
+    /// Show which workers hold which messages of a queue
+    Leases(NameArgs),
     /// Delete a subscription; its dead-letter topic stays
     ///
     /// On a terminal, the command asks for confirmation.

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use flotilla_client::admin::{NewSubscription, SubscriptionStart};
 use flotilla_client::{
-    OffsetSpec, SubscriptionConfig, SubscriptionSettings, Timestamp, TopicName, WorkName,
+    DeliveryMode, DeliveryOptions, OffsetSpec, SubscriptionConfig, SubscriptionSettings, Timestamp,
+    TopicName, WorkName,
 };
 
 use super::arguments::CreateArgs;
@@ -25,12 +26,17 @@ pub(super) async fn complete(
     let topic = prompt
         .required(args.topic, "--topic <TOPIC>", question, TopicName::parse)
         .await?;
-    let endpoint = config.remove("endpoint");
-    let question = "URL that receives the messages";
-    let endpoint = prompt
-        .required(endpoint, "--endpoint <URL>", question, parse_endpoint)
-        .await?;
-    config.insert("endpoint".to_owned(), endpoint);
+    if config
+        .get(DeliveryOptions::MODE_KEY)
+        .is_none_or(|mode| mode == DeliveryMode::Push.as_str())
+    {
+        let endpoint = config.remove("endpoint");
+        let question = "URL that receives the messages";
+        let endpoint = prompt
+            .required(endpoint, "--endpoint <URL>", question, parse_endpoint)
+            .await?;
+        config.insert("endpoint".to_owned(), endpoint);
+    }
     Ok(NewSubscription {
         name,
         topic,

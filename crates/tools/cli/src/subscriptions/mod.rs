@@ -1,9 +1,11 @@
-//! `subscription`: create, list, describe, lag, alter, set-owner, pause, resume, rewind, redrive, test, delete.
+//! `subscription`: create, list, describe, lag, alter, set-owner, pause, resume, rewind, redrive, test, receive, settle,
+//! leases, delete.
 
 mod arguments;
 mod changes;
 mod create;
 mod options;
+mod queues;
 mod render;
 mod requests;
 
@@ -41,8 +43,7 @@ pub(crate) async fn run(
     let format = global.output;
     match command {
         SubscriptionCommand::Create(args) => {
-            let usage =
-                "flotilla subscription create <NAME> --topic <TOPIC> --endpoint <URL> [OPTIONS]";
+            let usage = "flotilla subscription create <NAME> --topic <TOPIC> <--endpoint <URL>|--pull> [OPTIONS]";
             let new = create::complete(*args, prompt(user, output, usage), global.now()).await?;
             changes::create(new, &global.admin().await?, format, output).await
         }
@@ -123,6 +124,17 @@ pub(crate) async fn run(
             let usage = "flotilla subscription test <NAME>";
             let name = named(args.name, prompt(user, output, usage)).await?;
             return test(&name, &global.admin().await?, format, output).await;
+        }
+        SubscriptionCommand::Receive(args) => {
+            return queues::receive(args, &global.connect().await?, format, output).await;
+        }
+        SubscriptionCommand::Settle(args) => {
+            return queues::settle(args, &global.connect().await?, format, output).await;
+        }
+        SubscriptionCommand::Leases(args) => {
+            let usage = "flotilla subscription leases <NAME>";
+            let name = named(args.name, prompt(user, output, usage)).await?;
+            queues::leases(name, &global.connect().await?, format, output).await
         }
         SubscriptionCommand::Delete(args) => {
             let question = format!("Delete subscription {} (y/n)", args.name);

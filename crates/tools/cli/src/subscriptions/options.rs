@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
-use flotilla_client::{DeliveryOrder, MessageFormat, RetryPolicy};
+use flotilla_client::{DeliveryMode, DeliveryOrder, MessageFormat, RetryPolicy};
 use flotilla_config::subscription_spelling::exact_settings;
 
 use crate::error::CommandError;
@@ -16,6 +16,9 @@ pub(super) struct ConfigOptions {
     /// URL that receives the messages, by POST
     #[arg(long, value_name = "URL")]
     endpoint: Option<String>,
+    /// Make it a queue, from which workers receive the messages
+    #[arg(long, conflicts_with = "endpoint")]
+    pull: bool,
     /// Defaults of the options for retries: kbroker (10 attempts in 4 minutes) or standard-webhooks (10 attempts in 3
     /// days, with fixed pauses) [default: kbroker]
     #[arg(long, value_name = "POLICY", value_parser = parse_retry_policy)]
@@ -29,7 +32,7 @@ pub(super) struct ConfigOptions {
     /// Longest pause before a retry [default: 5m]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     backoff_max: Option<Duration>,
-    /// How long the endpoint may take to answer [default: 30s]
+    /// How long the endpoint may take to answer, or how long a lease of a queue lasts [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     attempt_timeout: Option<Duration>,
     /// Requests that are open at a time [default: 64]
@@ -66,6 +69,10 @@ impl ConfigOptions {
         let secrets = (!self.signing_secret.is_empty()).then(|| self.signing_secret.join(","));
         let options = [
             ("endpoint", self.endpoint),
+            (
+                "delivery",
+                self.pull.then(|| DeliveryMode::Pull.as_str().to_owned()),
+            ),
             ("retry_policy", policy.map(str::to_owned)),
             ("max_attempts", self.max_attempts.map(number)),
             ("backoff_min_ms", self.backoff_min.map(millis)),

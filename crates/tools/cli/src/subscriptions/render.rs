@@ -25,7 +25,9 @@ pub(super) fn list(
                 "LAG SECONDS",
                 "ENDPOINT",
             ]);
-            for subscription in subscriptions.iter().map(|one| &one.work) {
+            for detailed in subscriptions {
+                let subscription = &detailed.work;
+                let is_queue = detailed.details.delivery.is_queue();
                 let state = subscription.state.as_ref();
                 table.row([
                     subscription.name.to_string(),
@@ -33,7 +35,11 @@ pub(super) fn list(
                     subscription_phase(state).to_owned(),
                     or_dash(state.map(|state| state.lag_messages)),
                     or_dash(state.map(|state| format!("{:.1}", state.lag.as_secs_f64()))),
-                    subscription.config.endpoint.clone(),
+                    if is_queue {
+                        "(queue)".to_owned()
+                    } else {
+                        subscription.config.endpoint.clone()
+                    },
                 ]);
             }
             output.line(table)
@@ -69,7 +75,7 @@ pub(super) fn subscription(
     ))?;
     write_state(subscription, output)?;
     let mut config = Table::new(["KEY", "VALUE"]);
-    for (key, value) in detailed.settings().entries() {
+    for (key, value) in detailed.settings().effective_entries() {
         config.row([key.to_owned(), value]);
     }
     output.line("")?;

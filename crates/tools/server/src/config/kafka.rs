@@ -57,6 +57,7 @@ impl KafkaPort {
             config: KafkaConfig {
                 connections_max: memory.connections(usual.connections_max),
                 creates_topics: checked.get(&settings::KAFKA_CREATE_TOPICS),
+                creates_queues: checked.get(&settings::KAFKA_CREATE_QUEUES),
                 default_partitions: checked.get(&settings::KAFKA_DEFAULT_PARTITIONS) as u32,
                 transaction_timeout_max: duration(
                     checked,

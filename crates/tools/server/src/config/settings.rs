@@ -435,6 +435,8 @@ settings! {
         "Whether a new and empty cluster refuses writes, and follows the archive of another one until it is promoted. It has no \
          effect afterwards.";
 
+    KAFKA_CREATE_QUEUES: Switch = Switch, "kafka.create_queues", default Some(&"on"),
+        "Whether the first member of a share group creates its queue. Otherwise a queue must name the group in share_group.";
     KAFKA_CREATE_TOPICS: Switch = Switch, "kafka.create_topics", default Some(&"on"),
         "Whether a topic is created when a Kafka client asks for it, unless the client turns this off.";
     KAFKA_DEFAULT_PARTITIONS: Number = Number::count(1, 4_096), "kafka.default_partitions", default Some(&"1"),

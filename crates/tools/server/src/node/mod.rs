@@ -256,6 +256,7 @@ fn start_internal_clients(
         deletion_clock: Arc::new(broker.deletion_clock()),
         secrets_directory: config.secrets_directory.clone(),
         secret_keys: config.secret_keys.clone(),
+        queues: broker.local_queues(),
     };
     let scratch = Scratch {
         directory: config.storage.data_dir.clone(),

@@ -3,41 +3,26 @@
 mod traced_attempt;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use flotilla_client::Timestamp;
 use flotilla_client::admin::{AttemptOutcome, DeliveryStepKind};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use self::traced_attempt::TracedAttempt;
+use crate::attempted::Attempted;
 use crate::backlog::{Message, Operation};
 use crate::context::Context;
-use crate::endpoint::{Ended, Recipient};
+use crate::endpoint::Recipient;
+use crate::pace::Pace;
 use crate::throttle::Throttle;
 use crate::trace::Recorder;
-
-/// Limits on the rate of attempts make up for delays up to this one.
-const DELAY_MADE_UP: Duration = Duration::from_millis(20);
 
 pub(crate) struct Attempts {
     context: Arc<Context>,
     recorder: Recorder,
     tasks: JoinSet<Attempted>,
-    next_start: Instant,
+    pace: Pace,
     /// How often the configuration was corrected.
-    corrections: u64,
-}
-
-/// An attempt that has ended.
-pub(crate) struct Attempted {
-    pub(crate) operation: Operation,
-    pub(crate) message: Message,
-    /// The number of the attempt, from 1.
-    pub(crate) attempt: u32,
-    pub(crate) started_at: Timestamp,
-    pub(crate) duration: Duration,
-    pub(crate) ended: Ended,
     corrections: u64,
 }
 
@@ -47,7 +32,7 @@ impl Attempts {
             context,
             recorder,
             tasks: JoinSet::new(),
-            next_start: Instant::now(),
+            pace: Pace::new(Instant::now()),
             corrections: 0,
         }
     }
@@ -58,7 +43,7 @@ impl Attempts {
 
     /// Earliest start of the next attempt, according to the limits on attempts per second.
     pub(crate) fn next_start(&self) -> Instant {
-        self.next_start
+        self.pace.next_start()
     }
 
     /// The configuration was corrected, so the attempts in flight say nothing about the endpoint.
@@ -80,7 +65,7 @@ impl Attempts {
         throttle: &mut Throttle,
     ) {
         let rate = throttle.rate_max(&recipient.config);
-        self.next_start = self.next_start_after(Instant::now(), rate);
+        self.pace.on_start(Instant::now(), rate);
         throttle.on_start();
         let (context, corrections) = (&self.context, self.corrections);
         let (recipient, outbound) = (Arc::clone(recipient), context.outbound.clone());
@@ -128,15 +113,5 @@ impl Attempts {
         let (place, record) = (attempted.operation.place(), &attempted.message.record);
         self.recorder
             .note(place, record, attempted.started_at, kind);
-    }
-
-    /// When the next attempt can start, if one starts now.
-    fn next_start_after(&self, now: Instant, rate: Option<f64>) -> Instant {
-        let Some(rate) = rate else {
-            return now;
-        };
-        // Short delays are made up for, or else the rate would be lower.
-        let earliest = now.checked_sub(DELAY_MADE_UP).unwrap_or(now);
-        self.next_start.max(earliest) + Duration::from_secs_f64(1.0 / rate)
     }
 }

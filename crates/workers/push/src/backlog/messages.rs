@@ -33,6 +33,24 @@ pub(crate) struct Messages {
     memory: Lease,
 }
 
+impl Message {
+    /// The size of the key, the value and the headers.
+    pub(crate) fn payload_bytes(&self) -> usize {
+        let record = &self.record;
+        let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
+        let headers = record.headers.iter();
+        let headers: usize = headers
+            .map(|header| header.key.len() + length(&header.value))
+            .sum();
+        length(&record.key) + length(&record.value) + headers
+    }
+
+    /// The memory that it takes.
+    pub(crate) fn size(&self) -> usize {
+        self.payload_bytes() + size_of::<ConsumerRecord>()
+    }
+}
+
 impl Default for Messages {
     fn default() -> Self {
         Self {
@@ -45,9 +63,9 @@ impl Default for Messages {
 
 impl Messages {
     pub(crate) fn insert(&mut self, place: MessagePlace, message: Message) {
-        self.bytes += size(&message);
+        self.bytes += message.size();
         if let Some(before) = self.kept.insert(place, message) {
-            self.bytes -= size(&before);
+            self.bytes -= before.size();
         }
         self.count();
     }
@@ -65,7 +83,7 @@ impl Messages {
 
     pub(crate) fn remove(&mut self, place: MessagePlace) {
         if let Some(message) = self.kept.remove(&place) {
-            self.bytes -= size(&message);
+            self.bytes -= message.size();
             self.count();
         }
     }
@@ -91,14 +109,4 @@ impl Messages {
             self.memory.settle(bytes);
         }
     }
-}
-
-fn size(message: &Message) -> usize {
-    let record = &message.record;
-    let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
-    let headers = record.headers.iter();
-    let headers: usize = headers
-        .map(|header| header.key.len() + length(&header.value))
-        .sum();
-    length(&record.key) + length(&record.value) + headers + size_of::<ConsumerRecord>()
 }

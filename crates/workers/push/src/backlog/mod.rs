@@ -1,9 +1,10 @@
 //! The open messages of a subscription: those that are read but not finished.
 //!
-//! An open message is scheduled in the queue, waits behind another one of its group, waits to be read again, or is busy
-//! with an [`Operation`]. The backlog has no tasks, and only its [`Progress`] survives a takeover.
+//! An open message is scheduled in the queue, waits behind another one of its group, waits to be read again, is offered
+//! to workers, or is busy with an [`Operation`]. The backlog has no tasks, and only its [`Progress`] survives a takeover.
 
 mod messages;
+mod offers;
 mod queue;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use flotilla_client::Offset;
 
 pub(crate) use self::messages::Message;
 use self::messages::Messages;
+use self::offers::{Offer, Offers};
 pub(crate) use self::queue::Group;
 use self::queue::Queue;
 use crate::progress::{Event, Fate, Ledger, MessagePlace, Origin, Progress, Source};
@@ -19,20 +21,22 @@ use crate::progress::{Event, Fate, Ledger, MessagePlace, Origin, Progress, Sourc
 pub(crate) struct Backlog {
     progress: Progress,
     queue: Queue,
+    offers: Offers,
     messages: Messages,
-    /// The number of the current operation of each busy message.
-    busy: BTreeMap<MessagePlace, u64>,
+    /// The current operation of each busy message.
+    busy: BTreeMap<MessagePlace, Operation>,
     operation_count: u64,
     /// Messages that the filter has selected in the background, and that are not attempted yet.
     selected: BTreeSet<MessagePlace>,
 }
 
-/// A message is being filtered, sent to the endpoint, or written to the dead-letter topic. The outcome is ignored if the
+/// A message is being filtered, sent to the endpoint, leased, or written to the dead-letter topic. The outcome is ignored if the
 /// operation is superseded, for example by a rewind.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Operation {
     place: MessagePlace,
     number: u64,
+    is_lease: bool,
 }
 
 impl Operation {
@@ -46,6 +50,7 @@ impl Backlog {
         Self {
             progress,
             queue: Queue::default(),
+            offers: Offers::default(),
             messages: Messages::default(),
             busy: BTreeMap::new(),
             operation_count: 0,
@@ -85,6 +90,7 @@ impl Backlog {
 
     pub(crate) fn clear_queue(&mut self) {
         self.queue.clear();
+        self.offers = Offers::default();
     }
 
     /// Limits the queue to the rate of the current redrive.
@@ -97,6 +103,33 @@ impl Backlog {
     /// Takes the next message that is due. It blocks its group until it is finished.
     pub(crate) fn take_due(&mut self, now_ms: i64) -> Option<MessagePlace> {
         self.queue.take_due(now_ms)
+    }
+
+    pub(crate) fn offers(&self) -> &Offers {
+        &self.offers
+    }
+
+    pub(crate) fn offers_mut(&mut self) -> &mut Offers {
+        &mut self.offers
+    }
+
+    /// Offers a message that was taken to the workers of a queue.
+    ///
+    /// A message of a group waits until the end of its predecessor is saved. Otherwise the next owner could deliver the
+    /// predecessor after it.
+    pub(crate) fn offer(&mut self, place: MessagePlace, message: &Message) {
+        let waits = self.queue.has_group(place) && self.progress.unsaved_count() > 0;
+        let offer = Offer {
+            partition: message.record.partition,
+            offset: message.record.offset,
+            after_event: waits.then(|| self.progress.noted()),
+        };
+        self.offers.insert(place, offer);
+    }
+
+    /// Number of messages that are due or offered, up to about `at_most`.
+    pub(crate) fn ready_count(&self, now_ms: i64, at_most: usize) -> usize {
+        self.queue.ready_count(now_ms, at_most) + self.offers.count()
     }
 
     /// Schedules a message again that was taken.
@@ -153,6 +186,11 @@ impl Backlog {
         self.queue.retry(place, 0);
     }
 
+    /// Caches a message that a worker holds.
+    pub(crate) fn restore_leased(&mut self, place: MessagePlace, message: Message) {
+        self.messages.insert(place, message);
+    }
+
     /// Caches a message that is not due yet, unless the cache is full.
     pub(crate) fn restore_waiting(&mut self, place: MessagePlace, message: Message) {
         self.messages.insert_waiting(place, message);
@@ -169,10 +207,19 @@ impl Backlog {
 
     /// Marks a message as busy.
     pub(crate) fn begin(&mut self, place: MessagePlace) -> Operation {
-        self.operation_count += 1;
-        let number = self.operation_count;
-        self.busy.insert(place, number);
-        Operation { place, number }
+        let operation = self.next_operation(place);
+        self.busy.insert(place, operation);
+        operation
+    }
+
+    /// Like [`begin`](Self::begin), for a message that a worker holds.
+    pub(crate) fn begin_lease(&mut self, place: MessagePlace) -> Operation {
+        let operation = Operation {
+            is_lease: true,
+            ..self.next_operation(place)
+        };
+        self.busy.insert(place, operation);
+        operation
     }
 
     /// Ends an operation. Returns false if it was superseded and its outcome must be ignored.
@@ -185,11 +232,28 @@ impl Backlog {
     }
 
     pub(crate) fn is_current(&self, operation: Operation) -> bool {
-        self.busy.get(&operation.place) == Some(&operation.number)
+        self.busy
+            .get(&operation.place)
+            .is_some_and(|current| current.number == operation.number)
     }
 
     pub(crate) fn is_busy(&self, place: MessagePlace) -> bool {
         self.busy.contains_key(&place)
+    }
+
+    /// Whether the message is busy with an operation that ends soon. A lease can last longer than the record is retained.
+    pub(crate) fn is_busy_briefly(&self, place: MessagePlace) -> bool {
+        self.busy
+            .get(&place)
+            .is_some_and(|operation| !operation.is_lease)
+    }
+
+    /// Whether a worker holds a redriven dead letter.
+    pub(crate) fn has_leased_letters(&self) -> bool {
+        let last_first = self.busy.values().rev();
+        let mut letters =
+            last_first.take_while(|operation| operation.place.source.origin == Origin::DeadLetters);
+        letters.any(|operation| operation.is_lease)
     }
 
     /// Number of messages that were attempted, and wait for their next attempt.
@@ -214,12 +278,27 @@ impl Backlog {
         self.selected.remove(&place)
     }
 
+    /// The filter has changed, so it must be evaluated again for all messages that it has selected.
     pub(crate) fn clear_selected(&mut self) {
         self.selected.clear();
+        for place in self.offers.withdraw() {
+            self.queue.retry(place, 0);
+        }
+    }
+
+    fn next_operation(&mut self, place: MessagePlace) -> Operation {
+        self.offers.remove(place);
+        self.operation_count += 1;
+        Operation {
+            place,
+            number: self.operation_count,
+            is_lease: false,
+        }
     }
 
     fn remove(&mut self, place: MessagePlace) {
         self.queue.finish(place);
+        self.offers.remove(place);
         self.messages.remove(place);
         self.busy.remove(&place);
         self.selected.remove(&place);

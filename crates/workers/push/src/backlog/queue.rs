@@ -153,6 +153,10 @@ impl Queue {
         self.due_of.contains_key(&place)
     }
 
+    pub(crate) fn has_group(&self, place: MessagePlace) -> bool {
+        self.group_of.contains_key(&place)
+    }
+
     /// Whether other messages of its group wait for this one.
     pub(crate) fn holds_up_others(&self, place: MessagePlace) -> bool {
         let group = self.group_of.get(&place);

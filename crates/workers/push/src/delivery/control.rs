@@ -13,7 +13,7 @@ use crate::topic::{Measured, Survey};
 use crate::{expiry, pausing, retries};
 
 /// A change of any other key may have repaired the endpoint.
-const KEYS_WITHOUT_REPAIR: [&str; 7] = [
+const KEYS_WITHOUT_REPAIR: [&str; 8] = [
     "filter",
     "max_attempts",
     "max_in_flight",
@@ -21,6 +21,7 @@ const KEYS_WITHOUT_REPAIR: [&str; 7] = [
     "max_redrives",
     "ordering",
     "pause_after_ms",
+    "share_group",
 ];
 
 impl Delivery {
@@ -30,6 +31,10 @@ impl Delivery {
         self.settle_pause();
         self.check_address();
         self.save_throttle();
+        if let Some(leases) = &mut self.leases {
+            leases.tidy(&self.backlog);
+            self.reading.top_up(self.backlog.ledger());
+        }
         self.reading.finish_redrive(&mut self.backlog);
         self.advance_requests();
         self.advance_queries();
@@ -61,6 +66,7 @@ impl Delivery {
             Update::Recreated => return ControlFlow::Break(Exit::Recreated),
             // The next delivery reads with the identity of the new owner.
             Update::OtherOwner => return ControlFlow::Break(Exit::Stopped),
+            Update::OtherMode => return ControlFlow::Break(Exit::Stopped),
             // The next delivery stores which messages keep their ids.
             Update::Upgraded => return ControlFlow::Break(Exit::Stopped),
         }
@@ -92,7 +98,10 @@ impl Delivery {
         self.attempts.on_corrected();
         self.address = AddressCheck::default();
         self.check_address();
-        retries::expedite(Waiting::All, now, &mut self.backlog, &self.reading);
+        // The workers of a queue have chosen their delays, and no change of the queue repairs them.
+        if self.leases.is_none() {
+            retries::expedite(Waiting::All, now, &mut self.backlog, &self.reading);
+        }
     }
 
     pub(super) fn save_throttle(&mut self) {
@@ -125,6 +134,8 @@ impl Delivery {
                 let rewound = self.reading.rewind(&rewind, &mut self.backlog);
                 tracing::info!(subscription = %self.context.subscription, rewound.repeated, rewound.skipped, "rewound");
             }
+            // It is prepared again later, because it would end the leases of the current one.
+            Ok(Prepared::Redrive(_)) if self.backlog.has_leased_letters() => {}
             Ok(Prepared::Redrive(redrive)) => {
                 self.reading.start_redrive(redrive, &mut self.backlog);
             }
@@ -170,6 +181,9 @@ impl Delivery {
             self.reading.rebuild_queue(&mut self.backlog, &self.lag);
         }
         self.reading.note_survey(&survey);
+        if let Some(leases) = &mut self.leases {
+            leases.on_surveyed(&self.context);
+        }
         self.surveyor.keep(survey);
         self.reading.read_all(&mut self.backlog);
     }
@@ -187,7 +201,14 @@ impl Delivery {
         }
         let recovery = self.throttle.recovery_mut();
         recovery.note_lag(measured.lag.messages, arrived, now);
-        self.report.note_lag(self.lag.whole_lag(measured, now), now);
+        let mut lag = self.lag.whole_lag(measured, now);
+        // The number of workers often follows the lag, and without them a redrive never ends.
+        if self.leases.is_some()
+            && let Some((finished, total)) = self.backlog.ledger().redriven()
+        {
+            lag.messages += total - finished;
+        }
+        self.report.note_lag(lag, now);
         self.read_expiring();
     }
 
@@ -212,7 +233,7 @@ impl Delivery {
     }
 
     fn check_address(&mut self) {
-        if self.report.problem().is_none() {
+        if self.report.problem().is_none() && self.leases.is_none() {
             self.address
                 .start(self.settings.recipient(), &self.context.outbound);
         }
@@ -232,7 +253,7 @@ impl Delivery {
             self.reading.replace_redrive(event, &mut self.backlog);
         }
         if self.surveyor.latest().is_some() {
-            self.requests.start(listed, self.backlog.ledger());
+            self.requests.start(listed, &self.backlog);
         }
         listed.remove_completed(self.backlog.progress(), &mut self.metadata);
     }

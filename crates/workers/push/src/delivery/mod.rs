@@ -9,11 +9,13 @@
 //! ```
 //!
 //! A single task owns all parts, and each part owns its state and its tasks. The loop waits for the next event of any
-//! part and applies it. `pipeline` moves messages between the parts, and `control` applies changes from outside.
+//! part and applies it. `pipeline` moves messages between the parts, and `control` applies changes from outside. In a queue,
+//! leases take the place of attempts, and `pull` connects them.
 
 mod address_check;
 mod control;
 mod pipeline;
+mod pull;
 mod status;
 
 use std::ops::ControlFlow;
@@ -22,22 +24,26 @@ use std::time::Duration;
 
 use flotilla_client::ClientError;
 use flotilla_client::internal::compute_share;
+use flotilla_protocol::limits::QUEUE_LEASES_MAX;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use self::address_check::AddressCheck;
-use crate::attempts::{Attempted, Attempts};
+use crate::attempted::Attempted;
+use crate::attempts::Attempts;
 use crate::backlog::Backlog;
 use crate::context::Context;
 use crate::dead_letters::{DeadLetters, Written};
 use crate::expiry::{Expiring, Expiry};
 use crate::filtering::{Filtered, Filtering};
+use crate::leases::{Confirmations, LeaseEvent, Leases};
 use crate::metadata_changes::MetadataChanges;
-use crate::progress::Progress;
+use crate::progress::{Ledger, Progress};
 use crate::reading::{Read, Reading};
 use crate::report::Report;
 use crate::requests::{Prepared, Queries, QueryResult, Requests};
+use crate::select::select;
 use crate::settings::Settings;
 use crate::throttle::Throttle;
 use crate::topic::{LagMeter, Measured, Survey, Surveyor};
@@ -46,7 +52,7 @@ use crate::trace::{Recorder, StateQuestion};
 /// Interval for status reports and for checks for new partitions and requests.
 const TICK: Duration = Duration::from_secs(1);
 /// Maximum time to wait for open attempts when the node stops.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Delivery {
     context: Arc<Context>,
@@ -57,6 +63,9 @@ pub(crate) struct Delivery {
     throttle: Throttle,
     address: AddressCheck,
     attempts: Attempts,
+    /// Only a queue has them.
+    leases: Option<Leases>,
+    confirmations: Confirmations,
     dead_letters: DeadLetters,
     expiry: Expiry,
     requests: Requests,
@@ -72,6 +81,7 @@ enum DeliveryEvent {
     Stop,
     Saved(Result<(), ClientError>),
     Attempted(Attempted),
+    Lease(LeaseEvent),
     Filtered(Filtered),
     DeadLetter(Box<Written>),
     Read(Read),
@@ -101,6 +111,7 @@ impl Delivery {
         context: Context,
         settings: Settings,
         progress: Progress,
+        leases: Option<Leases>,
         report: Report,
         recorder: Recorder,
         state_questions: mpsc::Receiver<StateQuestion>,
@@ -108,7 +119,14 @@ impl Delivery {
         let (context, config) = (Arc::new(context), settings.config());
         let shared = || Arc::clone(&context);
         let outage_after = settings.delivery().outage_after;
-        let (ledger, now) = (progress.ledger(), context.now());
+        let now = context.now();
+        // A queue does not wait for the endpoint that it had before.
+        let no_outage = Ledger::default();
+        let ledger = if leases.is_some() {
+            &no_outage
+        } else {
+            progress.ledger()
+        };
         let mut delivery = Self {
             reading: Reading::new(shared(), config)?,
             throttle: Throttle::restore(config.max_in_flight, outage_after, ledger, now),
@@ -116,6 +134,8 @@ impl Delivery {
             backlog: Backlog::new(progress),
             filtering: Filtering::new(compute_share(&context.client)),
             attempts: Attempts::new(shared(), recorder.clone()),
+            leases,
+            confirmations: Confirmations::default(),
             dead_letters: DeadLetters::new(shared(), recorder),
             expiry: Expiry::new(shared()),
             requests: Requests::new(shared()),
@@ -144,7 +164,9 @@ impl Delivery {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let exit = loop {
+            self.expire_leases();
             self.start_attempts().await;
+            self.serve_workers();
             let event = self.next_event(&stop, &mut ticks).await;
             if let ControlFlow::Break(exit) = self.apply(event) {
                 break exit;
@@ -165,8 +187,10 @@ impl Delivery {
     ) -> DeliveryEvent {
         let wakes_at = self.wakes_at();
         let may_read = self.may_read();
-        tokio::select! {
+        let of_leases = async { self.leases.as_mut()?.next().await };
+        select! {
             () = stop.cancelled() => DeliveryEvent::Stop,
+            Some(event) = of_leases => DeliveryEvent::Lease(event),
             saved = self.backlog.progress_mut().save() => DeliveryEvent::Saved(saved),
             Some(attempted) = self.attempts.next() => DeliveryEvent::Attempted(attempted),
             Some(filtered) = self.filtering.next() => DeliveryEvent::Filtered(filtered),
@@ -192,6 +216,7 @@ impl Delivery {
             DeliveryEvent::Saved(Err(error)) => return ControlFlow::Break(Exit::TakenOver(error)),
             DeliveryEvent::Saved(Ok(())) => self.on_saved(),
             DeliveryEvent::Attempted(attempted) => self.on_attempted(&attempted),
+            DeliveryEvent::Lease(event) => self.on_lease_event(event),
             DeliveryEvent::Filtered(filtered) => self.on_filtered(&filtered),
             DeliveryEvent::DeadLetter(written) => self.on_dead_letter(*written),
             DeliveryEvent::Read(read) => self.on_read(read),
@@ -213,13 +238,17 @@ impl Delivery {
     async fn drain(mut self) -> Result<(), ClientError> {
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         self.save_throttle();
+        if let Some(leases) = self.leases.take() {
+            leases.hand_over(&mut self.backlog, self.context.now());
+        }
         while !self.is_drained() {
-            tokio::select! {
+            select! {
                 () = sleep_until(deadline) => return Ok(()),
                 saved = self.backlog.progress_mut().save() => saved?,
                 Some(attempted) = self.attempts.next() => self.on_attempted(&attempted),
                 Some(written) = self.dead_letters.next() => self.on_dead_letter(written),
             }
+            self.confirmations.send_saved(&self.backlog);
         }
         Ok(())
     }
@@ -230,8 +259,11 @@ impl Delivery {
             && self.backlog.progress().is_saved()
     }
 
-    /// Maximum number of open requests at this time.
+    /// Maximum number of open requests or leases at this time.
     fn window_size(&self) -> usize {
+        if self.leases.is_some() {
+            return QUEUE_LEASES_MAX;
+        }
         self.throttle.size(Instant::now(), self.context.now())
     }
 

@@ -2,18 +2,21 @@
 
 use std::time::Duration;
 
+use flotilla_client::Timestamp;
 use flotilla_client::admin::AttemptOutcome;
 use flotilla_filter::OverBudget;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
+use super::pull::IDLE_AFTER;
 use super::{Delivery, TICK};
-use crate::attempts::Attempted;
-use crate::backlog::Message;
+use crate::attempted::Attempted;
+use crate::backlog::{Message, Operation};
 use crate::dead_letters::Written;
 use crate::endpoint::{Ended, Health, Verdict};
 use crate::expiry::Expiring;
 use crate::filtering::{Check, Filtered};
+use crate::leases::Leases;
 use crate::pausing;
 use crate::progress::{Fate, MessagePlace, OpenMessage, Waiting};
 use crate::reading::Read;
@@ -27,7 +30,13 @@ const BRIEF_OUTAGE: Duration = Duration::from_secs(5);
 
 impl Delivery {
     pub(super) fn may_read(&self) -> bool {
-        !self.is_paused() && self.reading.has_room(&self.backlog, self.window_size())
+        let Some(leases) = &self.leases else {
+            return !self.is_paused()
+                && self.reading.has_room(&self.backlog, self.window_size(), 0);
+        };
+        let window = Self::demand_window(leases);
+        let has_room = self.reading.has_room(&self.backlog, window, leases.bytes());
+        has_room && !self.is_paused()
     }
 
     pub(super) fn on_read(&mut self, read: Read) {
@@ -35,7 +44,7 @@ impl Delivery {
             .on_read(read, &mut self.backlog, &self.lag, &mut self.report);
     }
 
-    /// Starts attempts for due messages until a limit is reached.
+    /// Starts attempts for due messages, or offers them to workers, until a limit is reached.
     pub(super) async fn start_attempts(&mut self) {
         let now_ms = self.context.now().as_millis();
         let mut filtered = 0;
@@ -59,10 +68,7 @@ impl Delivery {
                 continue;
             };
             if self.apply_filter(place, &message) {
-                let (operation, attempt) = (self.backlog.begin(place), open.sent_count() + 1);
-                let recipient = self.settings.recipient();
-                self.attempts
-                    .start(operation, message, attempt, recipient, &mut self.throttle);
+                self.start_attempt(place, open, message);
             }
             filtered += u32::from(self.settings.filter().is_some());
             if filtered == FILTERED_PER_TURN {
@@ -73,8 +79,25 @@ impl Delivery {
         self.reading.start_refetches();
     }
 
-    /// When to check again for attempts that can be started.
+    fn start_attempt(&mut self, place: MessagePlace, open: OpenMessage, message: Message) {
+        if self.leases.is_some() {
+            return self.backlog.offer(place, &message);
+        }
+        let (operation, attempt) = (self.backlog.begin(place), open.sent_count() + 1);
+        let recipient = self.settings.recipient();
+        self.attempts
+            .start(operation, message, attempt, recipient, &mut self.throttle);
+    }
+
+    /// When something is due without an event.
     pub(super) fn wakes_at(&self) -> Instant {
+        let for_attempts = self.next_attempt_at();
+        let for_leases = self.leases.as_ref().and_then(Leases::wakes_at);
+        for_leases.map_or(for_attempts, |at| at.min(for_attempts))
+    }
+
+    /// When to check again for attempts that can be started.
+    fn next_attempt_at(&self) -> Instant {
         let now = Instant::now();
         let due = self.backlog.queue().next_due_ms().map(|due_ms| {
             let left = due_ms.saturating_sub(self.context.now().as_millis());
@@ -121,20 +144,36 @@ impl Delivery {
     }
 
     pub(super) fn on_attempted(&mut self, attempted: &Attempted) {
+        self.report.note_request(attempted);
+        let open = self.end_attempt(attempted);
+        let cause = self.judge(attempted, open);
+        self.take_next_step(attempted, open, cause, self.context.now());
+    }
+
+    /// Returns the state of the message, or `None` if a request of an operator has overtaken the attempt.
+    pub(super) fn end_attempt(&mut self, attempted: &Attempted) -> Option<OpenMessage> {
+        if !self.backlog.end(attempted.operation) {
+            return None;
+        }
+        self.backlog.ledger().open(attempted.operation.place())
+    }
+
+    /// Returns the operation that writes the dead letter, if that is the next step.
+    pub(super) fn take_next_step(
+        &mut self,
+        attempted: &Attempted,
+        open: Option<OpenMessage>,
+        cause: Cause,
+        now: Timestamp,
+    ) -> Option<Operation> {
         let (place, ended) = (attempted.operation.place(), &attempted.ended);
-        let (at, duration) = (attempted.started_at, attempted.duration);
-        self.report
-            .note_attempt(place, attempted.attempt, at, duration, ended);
-        let is_current = self.backlog.end(attempted.operation);
-        let open = self.backlog.ledger().open(place).filter(|_| is_current);
-        let (cause, now) = (self.judge(attempted, open), self.context.now());
         let Some(open) = open else {
-            // A request of an operator has overtaken the attempt.
             let outcome = match ended.verdict {
                 Verdict::Done => AttemptOutcome::Acknowledged,
                 Verdict::Retry { .. } | Verdict::DeadLetter => AttemptOutcome::Retry { at: now },
             };
-            return self.attempts.record(attempted, outcome);
+            self.attempts.record(attempted, outcome);
+            return None;
         };
         let step = NextStep::after(attempted, open, cause, self.settings.config(), now);
         self.attempts.record(attempted, step.outcome());
@@ -147,8 +186,10 @@ impl Delivery {
                 let operation = self.backlog.begin(place);
                 self.dead_letters
                     .write(operation, open, &attempted.message, ended);
+                return Some(operation);
             }
         }
+        None
     }
 
     /// Applies what an attempt shows about the endpoint. Returns the cause of its failure, if it has failed.
@@ -224,8 +265,11 @@ impl Delivery {
         );
     }
 
-    /// Whether the endpoint has been down for so long that it is unlikely to take a backlog soon.
+    /// Whether the endpoint or the workers have been away for so long that they are unlikely to take a backlog soon.
     fn is_down(&self) -> bool {
+        if let Some(leases) = &self.leases {
+            return leases.idle_for() >= IDLE_AFTER;
+        }
         match self.restriction() {
             Some(Restriction::Unavailable) => true,
             Some(Restriction::Quiet { until }) => until > later(self.context.now(), BRIEF_OUTAGE),
@@ -238,6 +282,9 @@ impl Delivery {
 
     /// Whether no attempt can be started, even if messages are due.
     fn is_full(&self) -> bool {
+        if let Some(leases) = &self.leases {
+            return self.has_enough_offers(leases);
+        }
         let window = self.window_size();
         self.is_paused()
             || self.attempts.in_flight() >= window

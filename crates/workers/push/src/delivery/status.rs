@@ -7,13 +7,16 @@ use flotilla_client::admin::SubscriptionPhase;
 use tokio::time::Instant;
 
 use super::Delivery;
+use super::pull::{IDLE_AFTER, full_detail};
 use crate::endpoint::rfc_3339;
 use crate::expiry;
+use crate::leases::Leases;
 use crate::report::Status;
 use crate::throttle::Restriction;
 
 /// Younger transactions are not worth a remark.
 const TRANSACTION_AGE_USUAL: Duration = Duration::from_secs(3);
+const WAITS_FOR_RATE: &str = "messages wait because of max_per_second";
 
 impl Delivery {
     pub(super) fn publish_state(&mut self) {
@@ -25,7 +28,7 @@ impl Delivery {
             detail,
             restriction,
             window: self.window_size(),
-            in_flight: self.attempts.in_flight(),
+            in_flight: self.attempts.in_flight() + self.leases.as_ref().map_or(0, Leases::count),
             retrying: self.backlog.retrying_count(),
             saved_before: expiry::saved_before(self.surveyor.latest(), ledger),
         };
@@ -59,7 +62,11 @@ impl Delivery {
         if let Some(failure) = failure {
             return (SubscriptionPhase::Failing, failure.to_owned());
         }
-        if self.address.is_pending() {
+        let is_starting = match self.leases {
+            Some(_) => self.surveyor.latest().is_none(),
+            None => self.address.is_pending(),
+        };
+        if is_starting {
             return (SubscriptionPhase::Starting, String::new());
         }
         let blocked = self.report.blocked();
@@ -71,17 +78,46 @@ impl Delivery {
             );
             return (SubscriptionPhase::Delivering, detail);
         }
+        if let Some(leases) = &self.leases {
+            return (SubscriptionPhase::Delivering, self.queue_detail(leases));
+        }
         let detail = match (restriction, cause) {
             (Some(recovery), _) => explain(recovery, name, ordering),
             (None, Some(cause)) if ledger.open_count() > 0 => {
                 format!("the last attempt has failed: {cause}")
             }
-            (None, _) if self.waits_for_rate() => {
-                "messages wait because of max_per_second".to_owned()
-            }
+            (None, _) if self.waits_for_rate() => WAITS_FOR_RATE.to_owned(),
             (None, _) => String::new(),
         };
         (SubscriptionPhase::Delivering, detail)
+    }
+
+    /// Why due messages wait. It does not quote the reasons of workers, which can repeat the content of messages.
+    fn queue_detail(&self, leases: &Leases) -> String {
+        let Some(partition) = self.backlog.offers().first_partition() else {
+            let full = self.reading.full_partition(self.backlog.ledger());
+            return full.map_or_else(String::new, |(partition, count)| {
+                format!(
+                    "partition {partition} has {count} messages that are leased, delayed or wait for their key, which is its \
+                     limit: newer ones wait"
+                )
+            });
+        };
+        if leases.idle_for() >= IDLE_AFTER {
+            "no worker asks for messages".to_owned()
+        } else if leases.waits_for_rate() {
+            WAITS_FOR_RATE.to_owned()
+        } else if let Some(detail) = full_detail(leases) {
+            detail
+        } else if leases.has_receivers() && !self.may_read() && self.report.lag_age() >= IDLE_AFTER
+        {
+            format!(
+                "workers wait for other partitions than {partition}, whose messages hold up the queue: check that Kafka's \
+                 consumers reach its leader"
+            )
+        } else {
+            String::new()
+        }
     }
 
     fn waits_for_rate(&self) -> bool {

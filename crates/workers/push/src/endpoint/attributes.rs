@@ -12,13 +12,8 @@ pub(super) struct MessageIds {
 }
 
 impl MessageIds {
-    /// Messages from before the upgrade from the first release have no suffix.
     pub(super) fn new(record: &ConsumerRecord, suffix: Option<IdSuffix>) -> Self {
-        let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
-        let position = match suffix {
-            Some(suffix) => format!("{topic}/{partition}/{offset}/{suffix}"),
-            None => format!("{topic}/{partition}/{offset}"),
-        };
+        let position = position_id(record, suffix);
         let mut headers = record.headers.iter();
         let given = headers.find(|header| header.key == MESSAGE_ID_HEADER);
         let given = given.and_then(|header| header.value.clone());
@@ -28,6 +23,15 @@ impl MessageIds {
                 .filter(|id| !id.is_empty())
                 .unwrap_or_else(|| position.into()),
         }
+    }
+}
+
+/// The id that follows from the position of a message. Messages from before the upgrade from the first release have no suffix.
+pub(crate) fn position_id(record: &ConsumerRecord, suffix: Option<IdSuffix>) -> String {
+    let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
+    match suffix {
+        Some(suffix) => format!("{topic}/{partition}/{offset}/{suffix}"),
+        None => format!("{topic}/{partition}/{offset}"),
     }
 }
 

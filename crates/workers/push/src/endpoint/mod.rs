@@ -15,7 +15,7 @@ mod secret;
 mod signature;
 mod token_request;
 
-pub(crate) use self::attributes::rfc_3339;
+pub(crate) use self::attributes::{position_id, rfc_3339};
 pub(crate) use self::outcome::{Ended, Health, Verdict};
 pub(crate) use self::recipient::Recipient;
 pub(crate) use self::recipients::Recipients;

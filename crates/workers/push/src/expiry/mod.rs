@@ -1,5 +1,5 @@
 //! Moves unfinished messages to the dead-letter topic before retention deletes them, even while the subscription is
-//! paused.
+//! paused, or a worker holds them.
 
 mod marks;
 
@@ -207,7 +207,7 @@ impl Expiring {
                 backlog.progress_mut().note_read(place);
             }
             let open = backlog.ledger().open(place);
-            let Some(open) = open.filter(|_| !backlog.is_busy(place)) else {
+            let Some(open) = open.filter(|_| !backlog.is_busy_briefly(place)) else {
                 continue;
             };
             if !unselected.contains(&offset) {
@@ -313,7 +313,7 @@ fn first_idle(source: Source, end: Offset, backlog: &Backlog) -> Option<Offset> 
     let open = progress.flat_map(|progress| progress.open.range(..end));
     let mut idle = open.map(|(offset, _)| *offset).filter(|offset| {
         let offset = *offset;
-        !backlog.is_busy(MessagePlace { source, offset })
+        !backlog.is_busy_briefly(MessagePlace { source, offset })
     });
     let next = backlog.ledger().next(source);
     idle.next()

@@ -12,6 +12,7 @@ use super::catch_up::CatchUp;
 use super::endpoint_state::EndpointState;
 use super::failing::Failing;
 use super::former_ids::FormerIds;
+use super::handed_lease::HandedLease;
 use super::handled::{Fate, Handled, Rewound, Tally};
 use super::ledger::{Event, Ledger, MessagePlace, Origin, Redrive, Source, SourceProgress};
 use super::letters::{Letters, Ranges, Selection};
@@ -44,6 +45,8 @@ struct SnapshotBody {
     handled: Option<Handled>,
     #[n(11)]
     endpoint: Option<EndpointState>,
+    #[n(12)]
+    leases: Option<LeasesBody>,
     #[n(20)]
     former_ids: Option<FormerIds>,
 }
@@ -112,7 +115,11 @@ enum LaterBody {
     Rewound(#[n(0)] u64, #[n(1)] Rewound),
     #[n(3)]
     CancelRedrives(#[n(0)] u64, #[n(1)] Vec<u64>),
+    #[n(4)]
+    Leases(#[n(0)] LeasesBody),
 }
+
+type LeasesBody = Vec<(PlaceBody, HandedLease)>;
 
 #[derive(Encode, Decode)]
 struct FailingBody {
@@ -261,6 +268,7 @@ fn snapshot_body(incarnation: Incarnation, ledger: Ledger) -> SnapshotBody {
         last_request: ledger.handled.last(),
         handled: Some(ledger.handled),
         endpoint: ledger.endpoint,
+        leases: (!ledger.leases.is_empty()).then(|| leases_body(ledger.leases)),
         marks: ledger
             .marks
             .into_iter()
@@ -287,6 +295,7 @@ fn read_snapshot(body: SnapshotBody) -> (Incarnation, Ledger) {
         letters: body.letters.into_iter().map(read_letters).collect(),
         handled: (body.handled).unwrap_or_else(|| Handled::up_to(body.last_request)),
         endpoint: body.endpoint,
+        leases: read_leases(body.leases.unwrap_or_default()),
         marks: body.marks.into_iter().map(read_mark).collect(),
         former_ids: body.former_ids,
         failing: body.failing.map(read_failing),
@@ -333,6 +342,7 @@ fn event_body(event: Event) -> EventBody {
             is_for_all: waiting == Waiting::All,
             at_ms,
         }),
+        Event::Leases(leases) => later_body(LaterBody::Leases(leases_body(leases))),
         Event::Rewound(number, rewound) => later_body(LaterBody::Rewound(number, rewound)),
         Event::CancelRedrives { number, queued } => {
             later_body(LaterBody::CancelRedrives(number, queued))
@@ -360,6 +370,7 @@ fn read_later(later: LaterBody) -> Event {
             },
             at_ms,
         },
+        LaterBody::Leases(leases) => Event::Leases(read_leases(leases)),
         LaterBody::Rewound(number, rewound) => Event::Rewound(number, rewound),
         LaterBody::CancelRedrives(number, queued) => Event::CancelRedrives { number, queued },
     }
@@ -408,6 +419,20 @@ fn read_event(event: EventBody) -> Event {
         EventBody::Hold(place) => Event::Hold(read_place(&place)),
         EventBody::CatchUp(catch_up) => Event::CatchUp(catch_up),
     }
+}
+
+fn leases_body(leases: BTreeMap<MessagePlace, HandedLease>) -> LeasesBody {
+    let leases = leases.into_iter();
+    leases
+        .map(|(place, lease)| (place_body(place), lease))
+        .collect()
+}
+
+fn read_leases(leases: LeasesBody) -> BTreeMap<MessagePlace, HandedLease> {
+    let leases = leases.into_iter();
+    leases
+        .map(|(place, lease)| (read_place(&place), lease))
+        .collect()
 }
 
 fn failing_body(failing: Failing) -> FailingBody {

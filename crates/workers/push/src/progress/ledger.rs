@@ -18,6 +18,7 @@ use super::catch_up::CatchUp;
 use super::endpoint_state::EndpointState;
 use super::failing::Failing;
 use super::former_ids::FormerIds;
+use super::handed_lease::HandedLease;
 use super::handled::{Fate, Handled, Outcome, Rewound, Tally};
 use super::letters::{Letters, Ranges, Selections};
 use super::open_message::{OpenMessage, Waiting};
@@ -121,6 +122,8 @@ pub(crate) struct Ledger {
     /// Present while the messages of an outage are delivered.
     pub(crate) catch_up: Option<CatchUp>,
     pub(crate) endpoint: Option<EndpointState>,
+    /// The leases of a queue, while it moves to another node.
+    pub(crate) leases: BTreeMap<MessagePlace, HandedLease>,
 }
 
 /// A persistent change of the ledger.
@@ -172,6 +175,8 @@ pub(crate) enum Event {
     /// The rate of attempts is limited, or not any more.
     CatchUp(Option<CatchUp>),
     Endpoint(EndpointState),
+    /// A node hands these leases over, or has taken them over if there are none. Needs format level 3.
+    Leases(BTreeMap<MessagePlace, HandedLease>),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -196,6 +201,27 @@ impl Ledger {
             .open
             .get(&place.offset)
             .copied()
+    }
+
+    /// Whether the message was delivered, dropped or dead-lettered. A dead letter is finished if a redrive has done that.
+    pub(crate) fn is_finished(&self, place: MessagePlace) -> bool {
+        let MessagePlace { source, offset } = place;
+        if self.open(place).is_some() {
+            return false;
+        }
+        let is_read = offset < self.next(source);
+        if source.origin == Origin::Topic {
+            return is_read;
+        }
+        let selected = self.redriven_offsets(source.partition);
+        if selected.is_some_and(|offsets| offsets.contains(offset)) && !is_read {
+            return false;
+        }
+        self.letters.get(&source.partition).is_some_and(|letters| {
+            offset < letters.seen
+                && !letters.left.contains(offset)
+                && !letters.held.contains(offset)
+        })
     }
 
     pub(crate) fn open_count(&self) -> usize {
@@ -370,6 +396,12 @@ impl Ledger {
             Event::Failing(failing) => self.failing.clone_from(failing),
             Event::CatchUp(catch_up) => self.catch_up = *catch_up,
             Event::Endpoint(state) => self.endpoint = Some(*state),
+            Event::Leases(leases) => {
+                for place in leases.keys() {
+                    self.reach(place.source, place.offset.advance(1));
+                }
+                self.leases.clone_from(leases);
+            }
         }
     }
 

@@ -5,11 +5,14 @@ mod catch_up;
 mod endpoint_state;
 mod failing;
 mod former_ids;
+mod handed_lease;
 mod handled;
 mod ledger;
 mod letters;
 mod lost_messages;
 mod open_message;
+
+use std::collections::BTreeMap;
 
 use flotilla_client::admin::SubscriptionDescription;
 use flotilla_client::{Client, ClientError, ProducerOwner, TopicName};
@@ -19,6 +22,7 @@ pub(crate) use self::catch_up::CatchUp;
 pub(crate) use self::endpoint_state::EndpointState;
 pub(crate) use self::failing::{FailedAttempt, Failing};
 pub(crate) use self::former_ids::FormerIds;
+pub(crate) use self::handed_lease::HandedLease;
 pub(crate) use self::handled::{Fate, Rewound};
 pub(crate) use self::ledger::{
     Event, Ledger, MARKED_OFFSETS_MAX, MARKS_MAX, MessagePlace, Origin, Redrive, Source,
@@ -102,6 +106,15 @@ impl Progress {
         }
     }
 
+    /// Takes the leases of the previous owner out of the ledger, because they would be out of date after a crash of this node.
+    pub(crate) fn take_leases(&mut self) -> BTreeMap<MessagePlace, HandedLease> {
+        let leases = self.ledger.leases.clone();
+        if !leases.is_empty() {
+            self.change(Event::Leases(BTreeMap::new()));
+        }
+        leases
+    }
+
     /// Records that the next message was read. This is no event, because a successor reads the message again.
     pub(crate) fn note_read(&mut self, place: MessagePlace) {
         self.ledger.read(place);
@@ -109,11 +122,29 @@ impl Progress {
 
     /// Returns when an append has completed. An error means that another node has taken over. Cancel safe.
     pub(crate) async fn save(&mut self) -> Result<(), ClientError> {
+        if flotilla_types::Defect::ConfirmUnsaved.is_planted() {
+            // Without a delay, a kill seldom falls between a confirmation and its append.
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
         self.journal.save(&self.ledger).await
     }
 
     pub(crate) fn is_saved(&self) -> bool {
         self.journal.is_saved()
+    }
+
+    /// Number of the latest event.
+    pub(crate) fn noted(&self) -> u64 {
+        self.journal.noted()
+    }
+
+    /// All events up to this number are saved.
+    pub(crate) fn saved(&self) -> u64 {
+        self.journal.saved()
+    }
+
+    pub(crate) fn unsaved_count(&self) -> u64 {
+        self.journal.unsaved_count()
     }
 
     /// Whether the completion of the latest request is saved.

@@ -16,6 +16,7 @@ use flotilla_client::{
     TopicId,
 };
 use flotilla_net::memory::budget;
+use flotilla_types::Defect;
 
 use self::reader::Reader;
 use self::refetches::{Refetched, Refetches};
@@ -27,11 +28,12 @@ use crate::dead_letters::dead_letter;
 use crate::limits::SUBSCRIPTION_OPEN_MAX;
 use crate::progress::{Event, Ledger, MessagePlace, Origin, Source};
 use crate::report::Report;
+use crate::select::select;
 use crate::topic::{LagMeter, Survey, is_gone};
 
 /// Read-ahead limits: the lower bound for the number of messages, and the maximum number of bytes.
 const READ_AHEAD_MIN: usize = 256;
-const READ_AHEAD_BYTES_MAX: usize = 32 << 20;
+pub(crate) const READ_AHEAD_BYTES_MAX: usize = 32 << 20;
 /// Maximum number of open messages of a partition that is delivered in order.
 const ORDERED_OPEN_MAX: usize = 1_000;
 /// Delay before open messages are read again after a failure.
@@ -126,8 +128,9 @@ impl Reading {
         (!is_former || recovery > 0).then(|| IdSuffix::new(topic, record.timestamp, recovery))
     }
 
-    /// Whether the read-ahead limits permit more messages, if `window` attempts can be in flight.
-    pub(crate) fn has_room(&self, backlog: &Backlog, window: usize) -> bool {
+    /// Whether the read-ahead limits permit more messages, if `window` attempts can be in flight. Leased messages have a limit
+    /// of their own.
+    pub(crate) fn has_room(&self, backlog: &Backlog, window: usize, leased_bytes: usize) -> bool {
         let now_ms = self.context.now().as_millis();
         // All subscriptions of the node share the memory. Each can always read when it has nothing to send.
         let is_short = budget().subscriptions.is_short();
@@ -136,13 +139,13 @@ impl Reading {
         } else {
             READ_AHEAD_MIN.max(2 * window)
         };
-        backlog.queue().ready_count(now_ms, ahead_max) < ahead_max
-            && backlog.cached_bytes() < READ_AHEAD_BYTES_MAX
+        backlog.ready_count(now_ms, ahead_max) < ahead_max
+            && backlog.cached_bytes() < READ_AHEAD_BYTES_MAX + leased_bytes
     }
 
     /// Waits for the next read. New messages are returned only if `wants_new` is true. Cancel safe.
     pub(crate) async fn next(&mut self, wants_new: bool) -> Read {
-        Read(tokio::select! {
+        Read(select! {
             Some(sorted) = self.sorting.next() => ReadKind::Keys(sorted),
             Some(refetched) = self.refetches.next() => ReadKind::Evicted(refetched),
             (origin, records) = self.reader.next(wants_new) => ReadKind::New(origin, records),
@@ -230,6 +233,29 @@ impl Reading {
         if is_wanted && ledger.open_count_of(source) <= self.open_max(source, ledger) / 2 {
             self.reader.start(source, next);
         }
+    }
+
+    /// Reads the partitions of the topic that have any room for open messages. [`read_on`](Self::read_on) waits until half of
+    /// them are finished, which can take days in a queue with delays.
+    pub(crate) fn top_up(&mut self, ledger: &Ledger) {
+        for (&source, progress) in &ledger.sources {
+            let is_idle = !self.reader.reads(source) && !self.sorting.has(source);
+            let has_room = progress.open.len() < self.open_max(source, ledger);
+            if source.origin == Origin::Topic && self.partitions.is_some() && is_idle && has_room {
+                self.reader.start(source, progress.next);
+            }
+        }
+    }
+
+    /// A partition of the topic whose newer messages wait because too many are open, with their number.
+    pub(crate) fn full_partition(&self, ledger: &Ledger) -> Option<(PartitionIndex, usize)> {
+        let mut sources = ledger
+            .sources
+            .iter()
+            .filter(|(source, _)| source.origin == Origin::Topic);
+        let (source, progress) = sources
+            .find(|(source, progress)| progress.open.len() >= self.open_max(**source, ledger))?;
+        Some((source.partition, progress.open.len()))
     }
 
     /// Marks a message as done. Its partition is read again if it had too many open messages.
@@ -459,6 +485,7 @@ impl Reading {
             _ if source.origin == Origin::DeadLetters => None,
             DeliveryOrder::None => None,
             DeliveryOrder::Partition => Some(Group::Partition(source.partition)),
+            DeliveryOrder::Key if Defect::LeaseKeyTwice.is_planted() => None,
             DeliveryOrder::Key => message?.record.key.clone().map(Group::Key),
         }
     }

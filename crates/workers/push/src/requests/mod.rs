@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 
 use self::prepare::{Redriven, Target, Topics};
 pub(crate) use self::queries::{Queries, QueryResult};
+use crate::backlog::Backlog;
 use crate::context::Context;
 use crate::metadata_changes::MetadataChanges;
 use crate::progress::{Event, Ledger, Progress, Redrive};
@@ -64,7 +65,8 @@ impl Requests {
     }
 
     /// Starts to prepare the next rewind and the next redrive.
-    pub(crate) fn start(&mut self, listed: Listed<'_>, ledger: &Ledger) {
+    pub(crate) fn start(&mut self, listed: Listed<'_>, backlog: &Backlog) {
+        let ledger = backlog.ledger();
         let (requests, handled) = (&listed.subscription.requests, &ledger.handled);
         let mut later = requests.range(handled.last_rewind + 1..);
         let rewind = later.find_map(|(&number, request)| match request {
@@ -88,6 +90,7 @@ impl Requests {
         if let Some((number, options)) = redrive
             && self.redrives.is_empty()
             && ledger.is_redrive_attempted()
+            && !backlog.has_leased_letters()
         {
             let (topics, options) = (Topics::of(&self.context), options.clone());
             let redriven = Redriven::of(ledger);

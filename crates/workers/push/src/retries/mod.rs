@@ -10,7 +10,7 @@ use flotilla_client::admin::AttemptOutcome;
 use flotilla_client::{SubscriptionConfig, Timestamp};
 
 use self::delay::{outage_delay, retry_delay};
-use crate::attempts::Attempted;
+use crate::attempted::Attempted;
 use crate::backlog::Backlog;
 use crate::endpoint::{Health, Verdict};
 use crate::progress::{Event, MessagePlace, OpenMessage, Waiting};
@@ -29,6 +29,8 @@ pub(crate) enum NextStep {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Cause {
     Message,
+    /// Like `Message`, in a queue. A delay that the worker has chosen replaces the backoff.
+    Worker,
     /// The endpoint has refused all messages for this time, and this many wait for it.
     Endpoint {
         down_for: Duration,
@@ -49,7 +51,7 @@ impl NextStep {
         if !open.is_attempted() {
             open.first_attempt_ms = attempted.started_at.as_millis();
         }
-        open.is_excused = !matches!(cause, Cause::Message);
+        open.is_excused = !matches!(cause, Cause::Message | Cause::Worker);
         if !open.is_excused {
             open.attempts += 1;
         } else if attempted.ended.health != Health::Unreachable {
@@ -61,10 +63,11 @@ impl NextStep {
             Verdict::Retry { after } => after,
         };
         let delay = match cause {
-            Cause::Message if open.attempts >= config.attempts_max() => {
+            Cause::Message | Cause::Worker if open.attempts >= config.attempts_max() => {
                 return Self::DeadLetter(open);
             }
             Cause::Message => retry_delay(config, open.attempts).max(after.unwrap_or_default()),
+            Cause::Worker => after.unwrap_or_else(|| retry_delay(config, open.attempts)),
             Cause::Endpoint { down_for, waiting } => outage_delay(down_for, waiting, after),
             Cause::Configuration => Duration::ZERO,
         };

@@ -58,26 +58,19 @@ fn state_at(place: MessagePlace, backlog: &Backlog) -> DeliveryState {
             next_attempt_at: Timestamp::from_millis(open.due_ms),
         },
         Some(_) => DeliveryState::Waiting,
+        None if ledger.is_finished(place) => DeliveryState::Finished,
         None if place.source.origin == Origin::DeadLetters => state_of_letter(place, ledger),
-        None if place.offset < ledger.next(place.source) => DeliveryState::Finished,
         None => DeliveryState::Waiting,
     }
 }
 
-/// The state of a dead letter that is not being delivered at the moment.
+/// The state of a dead letter that is neither finished nor being delivered.
 fn state_of_letter(place: MessagePlace, ledger: &Ledger) -> DeliveryState {
     let MessagePlace { source, offset } = place;
     let selected = ledger.redriven_offsets(source.partition);
     let is_selected = selected.is_some_and(|offsets| offsets.contains(offset));
     if is_selected && offset >= ledger.next(source) {
-        return DeliveryState::Waiting;
-    }
-    let letters = ledger.letters.get(&source.partition);
-    let is_redriven = letters.is_some_and(|letters| {
-        offset < letters.seen && !letters.left.contains(offset) && !letters.held.contains(offset)
-    });
-    if is_redriven {
-        DeliveryState::Finished
+        DeliveryState::Waiting
     } else {
         DeliveryState::DeadLettered
     }

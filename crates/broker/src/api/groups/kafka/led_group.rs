@@ -13,7 +13,9 @@ use flotilla_state::metadata::FormatLevel;
 use flotilla_types::{GroupId, MemberId};
 use tokio::time::Instant;
 
-use crate::api::groups::membership::{leave, propose, require_member, wait_for_change};
+use crate::api::groups::membership::{
+    leave, propose, refuse_share_group, require_member, wait_for_change,
+};
 use crate::api::sessions::Sessions;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -88,6 +90,14 @@ impl LedGroup<'_> {
         self.node
             .require_support("groups of Kafka's clients")
             .await?;
+        let joins = matches!(
+            command,
+            KafkaCommand::JoinClassic { .. } | KafkaCommand::JoinConsumer { .. }
+        );
+        if joins && let Err(error) = refuse_share_group(self.node, self.coordinator, &self.id) {
+            tracing::warn!(%error, "refused a Kafka consumer");
+            return Err(KafkaRejection::InconsistentProtocol.into());
+        }
         let command = CoordinatorCommand::Kafka {
             group: self.id.clone(),
             command,

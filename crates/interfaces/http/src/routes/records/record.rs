@@ -288,7 +288,7 @@ fn read_base64(what: &str, text: &str) -> Result<Bytes, Problem> {
     Ok(Bytes::from(decoded))
 }
 
-fn text_or_base64(bytes: Option<Bytes>) -> (Option<String>, Option<String>) {
+pub(crate) fn text_or_base64(bytes: Option<Bytes>) -> (Option<String>, Option<String>) {
     match bytes.map(|bytes| String::from_utf8(bytes.into())) {
         None => (None, None),
         Some(Ok(text)) => (Some(text), None),

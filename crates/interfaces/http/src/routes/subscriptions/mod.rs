@@ -1,5 +1,6 @@
 //! `/v1/subscriptions`: create, list, describe, change, pause, resume, redrive, delete.
 
+pub(super) mod queues;
 pub(super) mod rewind;
 
 use std::collections::BTreeMap;
@@ -38,8 +39,10 @@ pub(crate) struct NewSubscriptionBody {
     name: String,
     #[schema(max_length = 249, pattern = "^[A-Za-z0-9._-]+$")]
     topic: String,
-    /// URL that receives the messages, by POST.
-    endpoint: String,
+    /// URL that receives the messages, by POST. A queue has none, but `"delivery": "pull"` in `config`.
+    #[serde(default)]
+    #[schema(nullable = false)]
+    endpoint: Option<String>,
     /// Subscription configuration. Missing keys have their defaults. Values can be numbers or have units, as in
     /// `"backoff_max_ms": "5m"`.
     #[serde(default)]
@@ -115,9 +118,8 @@ impl NewSubscriptionBody {
     fn read(self) -> Result<NewSubscription, Problem> {
         let name = work_name(&self.name)?;
         let mut config = self.config.read_new()?;
-        if config
-            .insert("endpoint".to_owned(), self.endpoint)
-            .is_some()
+        if let Some(endpoint) = self.endpoint
+            && config.insert("endpoint".to_owned(), endpoint).is_some()
         {
             let detail = "the request has an endpoint and another one in config: remove one";
             return Err(Problem::invalid(detail));
@@ -165,7 +167,7 @@ pub(crate) async fn list(
     }))
 }
 
-/// Deliver the messages of a topic to an HTTP endpoint.
+/// Deliver the messages of a topic to an HTTP endpoint, or create a queue for them.
 #[utoipa::path(
     post,
     operation_id = "create_subscription",

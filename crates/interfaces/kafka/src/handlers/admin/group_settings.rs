@@ -9,25 +9,75 @@ use flotilla_client::{Client, ClientError, ErrorCode};
 use crate::codec::errors::KafkaError;
 use crate::handlers::groups::consumer::{HEARTBEAT_INTERVAL_MS, SESSION_TIMEOUT_MS};
 use crate::handlers::response_error::ResponseError;
-use crate::mapping::setting::{Setting, Source, ValueType};
+use crate::mapping::group_values::Notation;
+use crate::mapping::setting::{Setting, Source};
 use crate::mapping::topic_settings::Operation;
 
 /// The kind of resource.
 pub(in crate::handlers) const GROUP: i8 = 32;
 
-/// The name of each setting, that of its default in Kafka's brokers, and the default.
-const SETTINGS: [(&str, &str, u32); 2] = [
-    (
+/// A setting. The cluster stores each as a number.
+struct GroupSetting {
+    name: &'static str,
+    /// The name of its default in Kafka's brokers.
+    of_broker: Option<&'static str>,
+    default: u32,
+    notation: Notation,
+}
+
+const SETTINGS: [GroupSetting; 8] = [
+    number(
         "consumer.heartbeat.interval.ms",
         "group.consumer.heartbeat.interval.ms",
         HEARTBEAT_INTERVAL_MS as u32,
     ),
-    (
+    number(
         "consumer.session.timeout.ms",
         "group.consumer.session.timeout.ms",
         SESSION_TIMEOUT_MS,
     ),
+    GroupSetting {
+        name: "share.auto.offset.reset",
+        of_broker: None,
+        default: 0,
+        notation: Notation::OffsetReset,
+    },
+    number(
+        "share.delivery.count.limit",
+        "group.share.delivery.count.limit",
+        5,
+    ),
+    number(
+        "share.heartbeat.interval.ms",
+        "group.share.heartbeat.interval.ms",
+        5_000,
+    ),
+    GroupSetting {
+        name: "share.isolation.level",
+        of_broker: None,
+        default: 1,
+        notation: Notation::Isolation,
+    },
+    number(
+        "share.record.lock.duration.ms",
+        "group.share.record.lock.duration.ms",
+        30_000,
+    ),
+    number(
+        "share.session.timeout.ms",
+        "group.share.session.timeout.ms",
+        45_000,
+    ),
 ];
+
+const fn number(name: &'static str, of_broker: &'static str, default: u32) -> GroupSetting {
+    GroupSetting {
+        name,
+        of_broker: Some(of_broker),
+        default,
+        notation: Notation::Number,
+    }
+}
 
 pub(in crate::handlers) async fn describe(
     client: &Client,
@@ -38,14 +88,17 @@ pub(in crate::handlers) async fn describe(
     };
     let listed = KafkaAdmin::new(client).read(&request).await;
     let group = listed.map_err(refused)?.groups.pop().unwrap_or_default();
-    let settings = SETTINGS.into_iter().map(|(name, of_broker, default)| {
-        let own = group.settings.get(name).copied();
+    let settings = SETTINGS.iter().map(|setting| {
+        let own = group.settings.get(setting.name).copied();
+        let notation = setting.notation;
         Setting {
-            name,
-            value: own.unwrap_or(default).to_string(),
-            value_type: ValueType::Int,
+            name: setting.name,
+            value: notation.print(own.unwrap_or(setting.default)),
+            value_type: notation.value_type(),
             source: own.map_or(Source::Default, |_| Source::Group),
-            default: Some((of_broker, default.to_string())),
+            default: setting
+                .of_broker
+                .map(|name| (name, notation.print(setting.default))),
             has_effect: true,
         }
     });
@@ -62,15 +115,21 @@ pub(in crate::handlers) fn changes(
         ..ConfigureGroupRequest::default()
     };
     for (name, operation) in operations {
+        // The cluster refuses an unknown name.
+        let setting = SETTINGS.iter().find(|setting| setting.name == name);
+        let notation = setting.map_or(Notation::Number, |setting| setting.notation);
         match operation {
             Operation::Reset => request.reset.push(name.clone()),
-            Operation::Set(value) if let Ok(value) = value.trim().parse::<u32>() => {
+            Operation::Set(value) if let Some(value) = notation.parse(value.trim()) => {
                 request.set.insert(name.clone(), value);
             }
             _ => {
-                let message = format!(
-                    "{name} cannot have this value: the settings of groups are numbers of milliseconds"
-                );
+                let message = match setting {
+                    Some(_) => {
+                        format!("{name} cannot have this value: use {}", notation.expected())
+                    }
+                    None => format!("a group has no setting {name}"),
+                };
                 return Err(ResponseError::new(KafkaError::INVALID_CONFIG, message));
             }
         }
@@ -82,7 +141,7 @@ pub(in crate::handlers) fn changes(
 pub(in crate::handlers) fn reset_others(request: &mut ConfigureGroupRequest) {
     request
         .reset
-        .extend(SETTINGS.map(|(name, ..)| name.to_owned()));
+        .extend(SETTINGS.map(|setting| setting.name.to_owned()));
 }
 
 pub(in crate::handlers) async fn change(

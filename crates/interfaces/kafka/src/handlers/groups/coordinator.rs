@@ -16,7 +16,7 @@ use crate::codec::writer::Writer;
 use crate::handlers::cluster::{Broker, Brokers, NO_NODE, number, write_broker};
 use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
-use crate::handlers::{Call, Handled};
+use crate::handlers::{Call, Handled, share};
 
 /// The kinds of keys.
 const GROUP: i8 = 0;
@@ -35,7 +35,7 @@ pub(in crate::handlers) async fn find(
         GROUP | TRANSACTION => Brokers::read(call, client).await.map_err(|_| unavailable()),
         _ => Err(ResponseError::new(
             KafkaError::INVALID_REQUEST,
-            "share groups are not supported",
+            "only groups and transactions have coordinators",
         )),
     };
     let find = |key: &str| {
@@ -129,7 +129,9 @@ async fn groups_here(call: &Call, client: &Client) -> Result<Vec<GroupSummary>, 
         }
     })?;
     let here = number(call.session.config.node);
-    groups.retain(|group| node_of(&brokers, &group.group_id).is_some_and(|node| node.id == here));
+    let is_here = |group: &str| node_of(&brokers, group).is_some_and(|node| node.id == here);
+    groups.retain(|group| is_here(&group.group_id));
+    groups.extend(share::list_groups(client, is_here).await?);
     Ok(groups)
 }
 

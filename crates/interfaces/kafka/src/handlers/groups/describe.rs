@@ -4,7 +4,7 @@ use flotilla_client::internal::group_names::{stored_id, unescape};
 use flotilla_client::kafka_groups::{
     DescribeKafkaGroupRequest, KafkaGroup, KafkaGroupMember, TopicPartitions,
 };
-use flotilla_client::{Client, TopicId};
+use flotilla_client::{Client, ErrorCode, TopicId};
 
 use super::{consumer_format, group_error, parse_group};
 use crate::codec::errors::KafkaError;
@@ -13,7 +13,7 @@ use crate::codec::writer::Writer;
 use crate::handlers::authorized::{Authorized, NOT_ASKED};
 use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
-use crate::handlers::{Call, Handled};
+use crate::handlers::{Call, Handled, share};
 use crate::session::topic_ids::to_uuid;
 
 const CLASSIC: &str = "classic";
@@ -21,10 +21,10 @@ const CONSUMER: &str = "consumer";
 
 /// Groups of our own clients are shown as classic ones, which every tool knows.
 pub(super) fn group_type(protocol: &str) -> &'static str {
-    if protocol == CONSUMER {
-        CONSUMER
-    } else {
-        CLASSIC
+    match protocol {
+        CONSUMER => CONSUMER,
+        share::PROTOCOL => share::PROTOCOL,
+        _ => CLASSIC,
     }
 }
 
@@ -128,11 +128,12 @@ pub(in crate::handlers) async fn delete(
     let mut deleted = Vec::new();
     for id in distinct(request.array(Reader::string)?) {
         let outcome = async {
-            client
-                .admin()
-                .delete_group(&parse_group(&id)?)
-                .await
-                .map_err(group_error)
+            match client.admin().delete_group(&parse_group(&id)?).await {
+                Err(error) if error.code() == ErrorCode::UnknownGroup => {
+                    share::delete_queues(client, &id, None).await.map(drop)
+                }
+                deleted => deleted.map_err(group_error),
+            }
         };
         deleted.push((outcome.await, id));
     }

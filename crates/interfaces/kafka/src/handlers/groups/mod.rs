@@ -35,7 +35,7 @@ pub(super) fn read_claim(request: &mut Reader, instance_id: VersionedField) -> R
     })
 }
 
-fn member_settings(
+pub(super) fn member_settings(
     call: &Call,
     session_timeout_ms: u32,
     rebalance_timeout_ms: i32,
@@ -50,7 +50,7 @@ fn member_settings(
 }
 
 /// The stored id for a request of a member. As in Kafka, the group with the empty id can have offsets, but no members.
-fn group_of_member(id: &str) -> String {
+pub(super) fn group_of_member(id: &str) -> String {
     match id {
         "" => String::new(),
         id => stored_id(id),
@@ -63,7 +63,7 @@ fn parse_group(id: &str) -> Result<GroupId, ResponseError> {
 }
 
 /// Most responses about groups have no place for a message, so the cause of a permanent error is logged.
-fn group_error(error: ClientError) -> ResponseError {
+pub(super) fn group_error(error: ClientError) -> ResponseError {
     let code = KafkaError::of_group(&error);
     if code == KafkaError::GROUP_ID_NOT_FOUND {
         tracing::info!(%error, "a Kafka client asks for an unknown group");
@@ -74,7 +74,7 @@ fn group_error(error: ClientError) -> ResponseError {
 }
 
 /// Fails if a response of the coordinator has a refusal.
-fn accepted(refusal: i32) -> Result<(), KafkaError> {
+pub(super) fn accepted(refusal: i32) -> Result<(), KafkaError> {
     match KafkaError(refusal as i16) {
         KafkaError::NONE => Ok(()),
         error => Err(error),

@@ -1,0 +1,172 @@
+//! Takes a call to the node that delivers its queue, and repeats it while the queue moves.
+
+use std::time::Duration;
+
+use flotilla_local::{QueueCall, QueueReply};
+use flotilla_protocol::limits::QUEUE_CALL_MS_MAX;
+use flotilla_protocol::{ApiError, WireMessage};
+use flotilla_state::access::AccessAction;
+use flotilla_types::{ErrorCode, NodeId, WorkName};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::owners::SEARCH_INTERVAL;
+use super::service::QueueService;
+use crate::core::call::Call;
+use crate::core::node::shutting_down;
+use crate::core::origin::Origin;
+use crate::core::peers::call_peer;
+
+const RETRY_DELAY: Duration = SEARCH_INTERVAL
+    .checked_div(2)
+    .expect("invariant: the divisor is not 0");
+
+/// A call that the node which delivers a queue handles. It can be repeated after any error.
+pub(super) trait OwnerCall:
+    Call<Response: WireMessage + Send> + WireMessage + Clone + Sync
+{
+    const ACTION: AccessAction;
+
+    fn queue(&self) -> &str;
+
+    /// How long the call may wait for messages.
+    fn wait(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Called before a repetition, with the time that the call has already taken.
+    fn note_waited(&mut self, _waited: Duration) {}
+
+    fn handle_here(
+        self,
+        queue: &LocalQueue,
+    ) -> impl Future<Output = Result<Self::Response, ApiError>> + Send;
+}
+
+/// A queue that this node delivers.
+pub(super) struct LocalQueue {
+    name: WorkName,
+    calls: mpsc::Sender<QueueCall>,
+}
+
+impl LocalQueue {
+    pub(super) async fn call<T>(
+        &self,
+        call: impl FnOnce(QueueReply<T>) -> QueueCall,
+    ) -> Result<T, ApiError> {
+        let (reply, replied) = oneshot::channel();
+        let sent = self.calls.send(call(reply)).await;
+        sent.map_err(|_| no_owner(&self.name))?;
+        replied.await.map_err(|_| no_owner(&self.name))?
+    }
+}
+
+/// Checks access, and handles the call here or on another node.
+pub(super) async fn at_owner<C: OwnerCall>(
+    service: &QueueService,
+    call: &C,
+    origin: &Origin,
+) -> Result<C::Response, ApiError> {
+    let name = WorkName::parse(call.queue())?;
+    let began = Instant::now();
+    let deadline = began + call.wait() + Duration::from_millis(QUEUE_CALL_MS_MAX.into());
+    let mut waited = Duration::ZERO;
+    loop {
+        service.allow(&name, C::ACTION, origin).await?;
+        let mut remaining = call.clone();
+        remaining.note_waited(waited);
+        let attempted = tokio::select! {
+            biased;
+            attempted = timeout_at(deadline, attempt(service, &name, remaining, origin, deadline)) => attempted,
+            () = service.node.stop.cancelled() => return Err(shutting_down()),
+        };
+        match attempted.unwrap_or_else(|_| Err(not_in_time(&name))) {
+            // The node that has forwarded a call repeats it itself.
+            Err(error)
+                if has_moved(&error)
+                    && !origin.is_node()
+                    && Instant::now() + RETRY_DELAY < deadline =>
+            {
+                sleep(RETRY_DELAY).await;
+                waited = began.elapsed();
+            }
+            // A right can be revoked while the call waits. Its leases then expire.
+            Ok(response) if !call.wait().is_zero() => {
+                service.allow(&name, C::ACTION, origin).await?;
+                return Ok(response);
+            }
+            result => return result,
+        }
+    }
+}
+
+async fn attempt<C: OwnerCall>(
+    service: &QueueService,
+    name: &WorkName,
+    call: C,
+    origin: &Origin,
+    deadline: Instant,
+) -> Result<C::Response, ApiError> {
+    let node = &service.node;
+    if let Some(calls) = service.local.sender(name) {
+        let name = name.clone();
+        return call.handle_here(&LocalQueue { name, calls }).await;
+    }
+    if origin.is_node() {
+        return Err(no_owner(name));
+    }
+    let owner = service.owners.find(node, name).await;
+    let owner = owner.ok_or_else(|| no_owner(name))?;
+    let forwarded = tokio::select! {
+        biased;
+        forwarded = forward(service, owner, call, origin, deadline) => forwarded,
+        // A node that hangs does not close its connections.
+        () = node.raft.until_silent(owner) => {
+            node.peers.forget(owner);
+            Err(no_owner(name))
+        }
+    };
+    if forwarded.as_ref().is_err_and(has_moved) {
+        service.owners.forget(node, name, owner).await;
+    }
+    forwarded
+}
+
+async fn forward<C: OwnerCall>(
+    service: &QueueService,
+    owner: NodeId,
+    call: C,
+    origin: &Origin,
+    deadline: Instant,
+) -> Result<C::Response, ApiError> {
+    let peers = &service.node.peers;
+    let channel = peers.channel(owner).await?;
+    let timeout = deadline.saturating_duration_since(Instant::now());
+    service.node.meters.forwarded.increment(1);
+    match call_peer(channel, origin.forward(call, peers.cluster(), timeout)).await {
+        Ok(response) => Ok(response.into_inner()),
+        Err(status) => Err(peers.failed_to_read(owner, &status)),
+    }
+}
+
+fn has_moved(error: &ApiError) -> bool {
+    matches!(
+        error.code,
+        ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown
+    )
+}
+
+fn no_owner(queue: &WorkName) -> ApiError {
+    let message = format!(
+        "no node delivers queue {queue} at the moment: retry, and run `flotilla doctor` if it stays so"
+    );
+    ApiError::new(ErrorCode::LeaderNotAvailable, message)
+}
+
+fn not_in_time(queue: &WorkName) -> ApiError {
+    let message = format!(
+        "queue {queue} has not responded in time, and may still store the settlements: repeat the call. \
+         `flotilla subscription describe {queue}` shows what it waits for"
+    );
+    ApiError::new(ErrorCode::Timeout, message)
+}

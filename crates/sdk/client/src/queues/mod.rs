@@ -1,0 +1,135 @@
+//! Queues: subscriptions from which workers receive messages.
+
+mod description;
+mod message;
+mod settlement;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_protocol::limits::{QUEUE_CALL_MS_MAX, QUEUE_WAIT_MS_MAX};
+use flotilla_protocol::v1;
+use flotilla_types::WorkName;
+use tokio::time::Instant;
+
+pub use self::description::{QueueDescription, QueueLease, QueueWorker};
+pub use self::message::{LeasedMessage, Received};
+pub use self::settlement::{Settlement, SettlementOutcome};
+use crate::core::{Call, Core};
+use crate::{ClientError, deadline};
+
+/// How long a node may take apart from waiting for messages. It waits for a queue that moves to another node.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(QUEUE_CALL_MS_MAX as u64 + 1_000);
+
+/// A queue, for one or more workers. Clones share the connections.
+///
+/// Delivery is at least once. A message is leased to one worker until the worker settles it. If the lease expires first, or
+/// the node that delivers fails, the message comes again.
+#[derive(Clone, Debug)]
+pub struct Queue {
+    core: Arc<Core>,
+    name: WorkName,
+}
+
+/// What a worker asks for.
+#[derive(Clone, Debug)]
+pub struct ReceiveOptions {
+    /// 1 to 1,000; default 1. All leases start at once, so ask only for what the worker finishes within one lease.
+    pub messages_max: u32,
+    /// Of all keys, values and headers, up to 8 MiB; default 1 MiB. The first message can be larger.
+    pub bytes_max: u32,
+    /// How long to wait for the first message. Default: 20 seconds.
+    pub wait: Duration,
+    /// Name of the worker in descriptions, traces and dead letters. Default: the principal.
+    pub worker: String,
+}
+
+impl Default for ReceiveOptions {
+    fn default() -> Self {
+        Self {
+            messages_max: 1,
+            bytes_max: 1 << 20,
+            wait: Duration::from_secs(20),
+            worker: String::new(),
+        }
+    }
+}
+
+impl Queue {
+    pub(crate) fn new(core: Arc<Core>, name: WorkName) -> Self {
+        Self { core, name }
+    }
+
+    /// Leases due messages. It returns none if there are none within the wait.
+    pub async fn receive(&self, options: &ReceiveOptions) -> Result<Received, ClientError> {
+        let until = deadline::after(Instant::now(), options.wait);
+        loop {
+            let received = self.exchange(&[], options, until).await?;
+            if !received.messages.is_empty() || Instant::now() >= until {
+                return Ok(received);
+            }
+        }
+    }
+
+    /// Like [`settle`](Self::settle) and then [`receive`](Self::receive), in one call. It can return before the wait is over.
+    pub async fn settle_and_receive(
+        &self,
+        settlements: &[Settlement],
+        options: &ReceiveOptions,
+    ) -> Result<Received, ClientError> {
+        let until = deadline::after(Instant::now(), options.wait);
+        self.exchange(settlements, options, until).await
+    }
+
+    /// Ends or renews leases, and returns their outcomes in the same order. These are stored when it returns.
+    pub async fn settle(
+        &self,
+        settlements: &[Settlement],
+    ) -> Result<Vec<SettlementOutcome>, ClientError> {
+        let request = v1::SettleRequest {
+            queue: self.name.to_string(),
+            settlements: settlements.iter().map(Settlement::to_message).collect(),
+        };
+        let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+        Ok(response.outcomes().map(SettlementOutcome::read).collect())
+    }
+
+    /// Tells which workers hold which messages.
+    pub async fn describe(&self) -> Result<QueueDescription, ClientError> {
+        let request = v1::DescribeQueueRequest {
+            queue: self.name.to_string(),
+        };
+        let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+        Ok(QueueDescription::read(response))
+    }
+
+    async fn exchange(
+        &self,
+        settlements: &[Settlement],
+        options: &ReceiveOptions,
+        until: Instant,
+    ) -> Result<Received, ClientError> {
+        let left = || {
+            let left = until.saturating_duration_since(Instant::now());
+            left.min(Duration::from_millis(QUEUE_WAIT_MS_MAX.into()))
+        };
+        let call = Call::per_attempt(|timeout| {
+            // Leaves time for the response.
+            let wait = left().min(timeout - RESPONSE_TIMEOUT.min(timeout / 2));
+            v1::ReceiveRequest {
+                queue: self.name.to_string(),
+                max_messages: options.messages_max,
+                max_bytes: options.bytes_max,
+                max_wait_ms: wait.as_micros().div_ceil(1_000) as u32,
+                worker: options.worker.clone(),
+                partitions: Vec::new(),
+                settlements: settlements.iter().map(Settlement::to_message).collect(),
+            }
+        });
+        Received::read(
+            self.core
+                .call_waiting(left(), RESPONSE_TIMEOUT, call)
+                .await?,
+        )
+    }
+}
