@@ -361,6 +361,30 @@ export interface components {
             lease_ms: number;
             registration_id: string;
         };
+        LeasedMessageBody: {
+            /** Format: int32 */
+            attempt: number;
+            headers: components["schemas"]["HeaderBody"][];
+            id: string;
+            key?: string | null;
+            key_base64?: string | null;
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            receipt: string;
+            /** Format: int64 */
+            timestamp_ms: number;
+            topic: string;
+            value?: string | null;
+            value_base64?: string | null;
+        };
+        LeasesBody: {
+            leases: components["schemas"]["QueueLease"][];
+            /** Format: int64 */
+            node: number;
+            workers: components["schemas"]["QueueWorker"][];
+        };
         MemberBody: {
             client_name: string;
             member: string;
@@ -457,7 +481,7 @@ export interface components {
             config?: {
                 [key: string]: string;
             };
-            endpoint: string;
+            endpoint?: string;
             name: string;
             start?: string | null;
             topic: string;
@@ -596,6 +620,24 @@ export interface components {
             topic: string;
             warnings?: string[] | null;
         };
+        QueueLease: {
+            /** Format: int32 */
+            attempt: number;
+            expires_at?: string | null;
+            leased_at?: string | null;
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            worker: string;
+        };
+        QueueWorker: {
+            /** Format: int32 */
+            leased_messages: number;
+            name: string;
+            /** Format: int32 */
+            waiting_calls: number;
+        };
         QuotaBody: {
             limits: {
                 [key: string]: number;
@@ -638,6 +680,13 @@ export interface components {
         ReassignmentsBody: {
             dry_run?: boolean;
             partitions: components["schemas"]["ReassignmentBody"][];
+        };
+        ReceivedBody: {
+            detail?: string | null;
+            /** Format: int64 */
+            lease_ms: number;
+            messages: components["schemas"]["LeasedMessageBody"][];
+            settlements: components["schemas"]["SettlementBody"][];
         };
         RecordBody: {
             headers: components["schemas"]["HeaderBody"][];
@@ -697,6 +746,15 @@ export interface components {
             /** Format: int32 */
             version: number;
             warnings?: string[];
+        };
+        RejectionBody: {
+            reason?: string | null;
+            receipt: string;
+        };
+        ReleaseBody: {
+            delay?: string | null;
+            reason?: string | null;
+            receipt: string;
         };
         RemedyBody: {
             advice: string;
@@ -850,6 +908,20 @@ export interface components {
                 [key: string]: components["schemas"]["ServiceHealthBody"];
             };
             status: string;
+        };
+        SettledBody: {
+            settlements: components["schemas"]["SettlementBody"][];
+        };
+        SettlementBody: {
+            detail?: string | null;
+            outcome: string;
+            receipt: string;
+        };
+        SettlementsBody: {
+            accept?: string[] | null;
+            reject?: components["schemas"]["RejectionBody"][] | null;
+            release?: components["schemas"]["ReleaseBody"][] | null;
+            renew?: string[] | null;
         };
         StopCheckBody: {
             can_stop: boolean;

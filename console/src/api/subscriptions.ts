@@ -7,6 +7,9 @@ const urlOf = (name: string) => path`/v1/subscriptions/${name}`;
 
 export const deadLetterTopic = (name: string) => `${name}_errors`;
 
+/** A queue has no endpoint. Workers ask for its messages. */
+export const isQueue = ({ config }: Pick<Subscription, 'config'>) => config.delivery === 'pull';
+
 export const subscriptionsQuery = polledList(
   '/v1/subscriptions',
   (page: Bodies['SubscriptionsBody']) => page.subscriptions,
@@ -15,6 +18,8 @@ export const subscriptionsQuery = polledList(
 
 export const describeSubscription = (name: string) => get<Subscription>(urlOf(name));
 export const subscriptionQuery = (name: string) => polled(describeSubscription(name), POLL_MS.detail);
+export const leasesQuery = (name: string) =>
+  polled(get<Bodies['LeasesBody']>(`${urlOf(name)}/leases`), POLL_MS.detail);
 
 export const createSubscription = (body: Bodies['NewSubscriptionBody']) =>
   write('POST', '/v1/subscriptions', body);

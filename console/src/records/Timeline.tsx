@@ -2,7 +2,7 @@ import type { Trace } from '../api/traces';
 import { duration } from '../format/numbers';
 import { oneLine, sentence } from '../format/text';
 import { links } from '../routing/links';
-import { StateBadge, StatusBadge } from '../ui/Badge';
+import { OutcomeBadge, StateBadge, StatusBadge } from '../ui/Badge';
 import { Facts } from '../ui/Facts';
 import { Time } from '../ui/Time';
 
@@ -65,7 +65,8 @@ function StepSummary({ step }: { step: Step }) {
       {step.subscription && ` in ${step.subscription}`}{' '}
       {step.event === 'attempt' && (
         <>
-          <StatusBadge status={step.status} /> {duration(step.duration_ms)}
+          {step.status == null ? <OutcomeBadge detail={step.detail} /> : <StatusBadge status={step.status} />}{' '}
+          {duration(step.duration_ms)}
         </>
       )}
       {topic && offset && (

@@ -50,6 +50,11 @@ export function StateBadge({ state }: { state: string }) {
   return <Badge tone={!tone || isDoubtful ? 'neutral' : tone}>{state.replaceAll('-', ' ')}</Badge>;
 }
 
+/** The outcome of an attempt without an HTTP status, as in a queue. Only a failure has a detail. */
+export function OutcomeBadge({ detail }: { detail: string | null | undefined }) {
+  return detail ? <Badge tone="critical">failed</Badge> : <Badge tone="good">accepted</Badge>;
+}
+
 /** The response of an endpoint. */
 export function StatusBadge({ status }: { status: number | null | undefined }) {
   const isSuccess = status != null && status >= 200 && status < 300;

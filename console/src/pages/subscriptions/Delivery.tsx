@@ -1,17 +1,18 @@
-import type { Subscription } from '../../api/subscriptions';
+import { isQueue, type Subscription } from '../../api/subscriptions';
 import { Charts, HistoryChart } from '../../charts/HistoryChart';
 import { count, duration, seconds } from '../../format/numbers';
 import { oneLine, sentence, visible } from '../../format/text';
 import { links } from '../../routing/links';
 import { type Column, numberColumn, secondary, timeColumn } from '../../table/column';
 import { Grid } from '../../table/Grid';
-import { StatusBadge } from '../../ui/Badge';
+import { OutcomeBadge, StatusBadge } from '../../ui/Badge';
 import { Empty } from '../../ui/Empty';
 import { Facts } from '../../ui/Facts';
 import { Notice } from '../../ui/Notice';
 import { Section } from '../../ui/Section';
 import { Stat, Stats } from '../../ui/Stats';
 import { FindingsAbout } from '../overview/Findings';
+import { Workers } from './Workers';
 
 type Attempt = Subscription['last_attempts'][number];
 
@@ -24,6 +25,7 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
     last_attempts: attempts,
     caught_up_in_seconds: caughtUp,
   } = subscription;
+  const hasWorkers = isQueue(subscription);
   return (
     <>
       <FindingsAbout kind="subscription" name={name} />
@@ -31,7 +33,11 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
       <Facts
         facts={{
           Topic: <a href={links.topic(topic)}>{topic}</a>,
-          Endpoint: <code>{visible(config.endpoint ?? '')}</code>,
+          Delivery: hasWorkers && 'Queue: workers ask for messages',
+          Endpoint: !hasWorkers && <code>{visible(config.endpoint ?? '')}</code>,
+          'Share group': hasWorkers && config.share_group !== 'off' && (
+            <code>{visible(config.share_group ?? '')}</code>
+          ),
           Filter: config.filter !== 'off' && <code>{visible(config.filter ?? '')}</code>,
           Owner: <code>{visible(subscription.owner)}</code>,
           'Delivered by': subscription.node != null && (
@@ -48,18 +54,27 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
           }
         />
         <Stat
-          label="In flight"
+          label={hasWorkers ? 'Leased' : 'In flight'}
           value={count(subscription.in_flight)}
           note={`${count(subscription.waiting_for_retry)} wait for a retry`}
         />
-        <Stat label="Delivered" value={count(subscription.delivered)} note="since the node took over" />
-        <Stat label="Refused attempts" value={count(subscription.refused)} note="since the node took over" />
+        <Stat
+          label={hasWorkers ? 'Accepted' : 'Delivered'}
+          value={count(subscription.delivered)}
+          note="since the node took over"
+        />
+        <Stat
+          label={hasWorkers ? 'Failed attempts' : 'Refused attempts'}
+          value={count(subscription.refused)}
+          note="since the node took over"
+        />
         <Stat
           label="Dead-lettered"
           value={count(subscription.dead_lettered)}
           note={<a href={links.subscription(name, 'dead-letters')}>Show causes</a>}
         />
       </Stats>
+      {hasWorkers && <Workers queue={subscription} />}
       <Charts>
         <HistoryChart title="Lag in messages" metric="subscription_lag_messages" name={name} unit="count" />
         <HistoryChart title="Dead letters" metric="dead_letters" name={`subscription/${name}`} unit="count" />
@@ -69,12 +84,13 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
           <Grid
             label="Latest attempts"
             rows={attempts}
-            columns={attemptColumns(topic)}
+            columns={attemptColumns(subscription)}
             rowKey={({ partition, offset, at, attempt }) => `${partition}/${offset}/${attempt}/${at}`}
           />
         ) : (
           <Empty title="No attempts yet">
-            Publish a record to <a href={links.topic(topic)}>{topic}</a>, or select “Test endpoint”.
+            Publish a record to <a href={links.topic(topic)}>{topic}</a>,{' '}
+            {hasWorkers ? 'and start a worker' : 'or select “Test endpoint”'}.
           </Empty>
         )}
       </Section>
@@ -82,7 +98,9 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
   );
 }
 
-function attemptColumns(topic: string): Column<Attempt>[] {
+function attemptColumns(subscription: Subscription): Column<Attempt>[] {
+  const { topic } = subscription;
+  const hasWorkers = isQueue(subscription);
   return [
     {
       title: 'Message',
@@ -93,8 +111,16 @@ function attemptColumns(topic: string): Column<Attempt>[] {
       ),
     },
     secondary(timeColumn('Time', (attempt) => attempt.at)),
-    { title: 'Status', cell: (attempt) => <StatusBadge status={attempt.status} /> },
-    { title: 'Response', cell: (attempt) => <code>{oneLine(attempt.detail)}</code>, layout: 'wide' },
+    {
+      title: 'Status',
+      cell: ({ status, detail }) =>
+        hasWorkers ? <OutcomeBadge detail={detail} /> : <StatusBadge status={status} />,
+    },
+    {
+      title: hasWorkers ? 'Reason' : 'Response',
+      cell: (attempt) => <code>{oneLine(attempt.detail)}</code>,
+      layout: 'wide',
+    },
     secondary(numberColumn('Attempt', (attempt) => attempt.attempt, count)),
     secondary(numberColumn('Duration', (attempt) => attempt.duration_ms, duration)),
   ];

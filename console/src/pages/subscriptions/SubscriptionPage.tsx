@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/preact-query';
-import { subscriptionQuery } from '../../api/subscriptions';
+import { isQueue, subscriptionQuery } from '../../api/subscriptions';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { Settings } from '../../changes/Settings';
 import { links } from '../../routing/links';
@@ -13,7 +13,7 @@ import { endpointTest, pause, resumption, subscriptionDeletion, subscriptionSett
 import { DeadLetters } from './DeadLetters';
 import { Delivery } from './Delivery';
 import { rewind } from './rewind';
-import { SUBSCRIPTION_SETTINGS } from './settingNotes';
+import { QUEUE_SETTINGS, SUBSCRIPTION_SETTINGS } from './settingNotes';
 
 export function SubscriptionPage({ name, tab }: Route) {
   const query = useQuery(subscriptionQuery(name));
@@ -22,7 +22,7 @@ export function SubscriptionPage({ name, tab }: Route) {
     <>
       <ChangeButton change={subscriptionDeletion(data)} />
       <ChangeButton change={rewind(data)} />
-      <ChangeButton change={endpointTest(data)} />
+      {!isQueue(data) && <ChangeButton change={endpointTest(data)} />}
       <ChangeButton change={data.config.paused === 'true' ? resumption(data) : pause(data)} />
     </>
   );
@@ -52,7 +52,7 @@ export function SubscriptionPage({ name, tab }: Route) {
                   <Settings
                     owner={subscriptionSettings(name)}
                     config={subscription.config}
-                    notes={SUBSCRIPTION_SETTINGS}
+                    notes={isQueue(subscription) ? QUEUE_SETTINGS : SUBSCRIPTION_SETTINGS}
                   />
                 ),
               },

@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/preact-query';
 import { useVisibleCluster } from '../../api/cluster';
-import { deadLetterTopic, type Subscription, subscriptionsQuery } from '../../api/subscriptions';
+import { deadLetterTopic, isQueue, type Subscription, subscriptionsQuery } from '../../api/subscriptions';
 import { ChangeButton } from '../../changes/ChangeButton';
 import { count, seconds } from '../../format/numbers';
 import { links } from '../../routing/links';
@@ -16,7 +16,11 @@ export const SUBSCRIPTION_COLUMNS: Column<Subscription>[] = [
   linkColumn('Subscription', (subscription) => subscription.name, links.subscription),
   stateColumn<Subscription>(workState),
   secondary(linkColumn('Topic', (subscription) => subscription.topic, links.topic)),
-  secondary({ title: 'Endpoint', value: (subscription) => subscription.config.endpoint, layout: 'wrap' }),
+  secondary({
+    title: 'Endpoint',
+    value: (subscription) => (isQueue(subscription) ? 'none (queue)' : subscription.config.endpoint),
+    layout: 'wrap',
+  }),
   numberColumn('Lag', (subscription) => subscription.lag_messages, count),
   secondary(numberColumn('Oldest waiting', (subscription) => subscription.lag_seconds, seconds)),
 ];
@@ -46,7 +50,8 @@ export function SubscriptionsPage() {
                 title="No subscriptions"
                 command="flotilla subscription create billing --topic orders --endpoint https://example.com/hook"
               >
-                A subscription posts the records of a topic to an HTTP endpoint, with retries.
+                A subscription posts the records of a topic to an HTTP endpoint, with retries. As a queue, it
+                leases them to workers.
               </Empty>
             }
           />

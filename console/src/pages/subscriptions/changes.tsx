@@ -1,3 +1,4 @@
+import { useState } from 'preact/hooks';
 import type { Right } from '../../api/access';
 import type { Bodies } from '../../api/call';
 import { send } from '../../api/send';
@@ -7,6 +8,7 @@ import {
   deadLetterTopic,
   deleteSubscription,
   describeSubscription,
+  isQueue,
   pauseSubscription,
   resumeSubscription,
   type Subscription,
@@ -24,6 +26,27 @@ import { Field, SelectField, TextField } from '../../ui/Field';
 /** Access rules name a subscription as a group. */
 export const alterRight = (name: string): Right => ({ action: 'alter', resource: `group:${name}` });
 
+function DeliveryFields() {
+  const [delivery, setDelivery] = useState('push');
+  return (
+    <>
+      <SelectField
+        label="Delivery"
+        name="delivery"
+        options={[
+          ['push', 'Post to an endpoint'],
+          ['pull', 'Queue: workers ask for messages'],
+        ]}
+        initial={delivery}
+        onChange={setDelivery}
+      />
+      {delivery === 'push' && (
+        <Field label="Endpoint" name="endpoint" placeholder="https://example.com/hook" required />
+      )}
+    </>
+  );
+}
+
 export const subscriptionCreation: Change = {
   verb: 'Create subscription',
   title: 'Create a subscription',
@@ -31,7 +54,7 @@ export const subscriptionCreation: Change = {
     <>
       <Field label="Name" name="name" required />
       <Field label="Topic" name="topic" required />
-      <Field label="Endpoint" name="endpoint" placeholder="https://example.com/hook" required />
+      <DeliveryFields />
       <SelectField
         label="Start"
         name="start"
@@ -51,17 +74,23 @@ export const subscriptionCreation: Change = {
     </>
   ),
   async plan(form) {
-    const [name, endpoint, start] = [form.text('name'), form.text('endpoint'), form.text('start')];
+    const [name, start] = [form.text('name'), form.text('start')];
+    const endpoint = form.text('endpoint') || undefined;
     const config = Object.fromEntries(form.pairs('config'));
+    if (form.text('delivery') === 'pull') config.delivery = 'pull';
+    const messages = start === 'earliest' ? 'all stored and new messages' : 'new messages';
     const topic = (await send(describeTopic(form.text('topic')))).name;
     return {
       effect: (
         <>
           <p>
-            The cluster posts {start === 'earliest' ? 'all stored and new' : 'new'} messages of {topic} to the
-            endpoint, with your right to read them.
+            {isQueue({ config })
+              ? `Workers can receive ${messages} of ${topic}. The cluster reads them with your rights.`
+              : `The cluster posts ${messages} of ${topic} to the endpoint, with your right to read them.`}
           </p>
-          <Facts facts={{ Name: visible(name), Endpoint: <code>{visible(endpoint)}</code>, ...config }} />
+          <Facts
+            facts={{ Name: visible(name), Endpoint: endpoint && <code>{visible(endpoint)}</code>, ...config }}
+          />
         </>
       ),
       call: createSubscription({ name, topic, endpoint, start, config }),

@@ -4,10 +4,10 @@ import { send } from '../../api/send';
 import { redriveSubscription, type Subscription } from '../../api/subscriptions';
 import type { Change, Plan } from '../../changes/change';
 import { count, counted } from '../../format/numbers';
-import { visible } from '../../format/text';
 import { Field } from '../../ui/Field';
 import { Notice } from '../../ui/Notice';
 import { alterRight } from './changes';
+import { Recipient } from './Recipient';
 
 export function redrive(subscription: Subscription, filter = ''): Change {
   return {
@@ -60,8 +60,7 @@ async function plan({ name, config }: Subscription, request: Bodies['RedriveBody
     effect: (
       <>
         <p>
-          This delivers <strong>{counted(messages, 'message')}</strong> again to{' '}
-          <code>{visible(config.endpoint ?? '')}</code>
+          This delivers <strong>{counted(messages, 'message')}</strong> again to <Recipient config={config} />
           {request.rate && `, at most ${count(request.rate)} a second`}. A message that fails again becomes a
           new dead letter.
         </p>

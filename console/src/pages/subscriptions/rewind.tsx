@@ -4,10 +4,10 @@ import { rewindSubscription, type Subscription } from '../../api/subscriptions';
 import { describeTopic } from '../../api/topics';
 import type { Change } from '../../changes/change';
 import { counted, sum } from '../../format/numbers';
-import { visible } from '../../format/text';
 import { Time } from '../../ui/Time';
 import { TimeField } from '../../ui/TimeField';
 import { alterRight } from './changes';
+import { Recipient } from './Recipient';
 
 export function rewind({ name, topic, config }: Subscription): Change {
   return {
@@ -27,8 +27,7 @@ export function rewind({ name, topic, config }: Subscription): Change {
         effect: (
           <p>
             The topic {topic} has <strong>{counted(messages, 'message')}</strong> since <Time at={time} />.
-            They are delivered to <code>{visible(config.endpoint ?? '')}</code>, also if it has received them
-            before.
+            They are delivered to <Recipient config={config} />, even if they were delivered before.
             {config.filter !== 'off' && ' The filter of the subscription still applies.'}
           </p>
         ),

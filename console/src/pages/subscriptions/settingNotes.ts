@@ -1,6 +1,8 @@
 import type { SettingNotes } from '../../changes/Settings';
 
 export const SUBSCRIPTION_SETTINGS: SettingNotes = {
+  delivery: { meaning: 'push to an endpoint, or pull for a queue.' },
+  share_group: { meaning: 'Share group whose Kafka consumers receive from the queue.' },
   endpoint: { meaning: 'URL that receives the messages.' },
   paused: { meaning: 'If true, nothing is delivered.' },
   pause_after_ms: { meaning: 'Time without success after which delivery pauses.' },
@@ -29,4 +31,9 @@ export const SUBSCRIPTION_SETTINGS: SettingNotes = {
   oauth_scope: { meaning: 'Scopes of the token, with spaces between.' },
   oauth_resource: { meaning: 'Resource of the token request.' },
   oauth_audience: { meaning: 'Audience of the token request.' },
+};
+
+export const QUEUE_SETTINGS: SettingNotes = {
+  ...SUBSCRIPTION_SETTINGS,
+  attempt_timeout_ms: { meaning: 'How long a lease lasts, unless the worker renews it.' },
 };
