@@ -45,9 +45,19 @@ func run() error {
 	if err := Place(ctx, bootstrap, Order{"101", 25}, Order{"102", 5000}); err != nil {
 		return err
 	}
-	return Follow(ctx, bootstrap, func(record *kgo.Record) {
+	worker := make(chan error)
+	go func() { worker <- Ship(ctx, bootstrap, dispatch) }()
+	err = Follow(ctx, bootstrap, func(record *kgo.Record) {
 		fmt.Println(record.Topic, string(record.Value))
 	})
+	stop()
+	return errors.Join(err, <-worker)
+}
+
+// dispatch stands in for a parcel service.
+func dispatch(orderID string) error {
+	fmt.Println("shipping order", orderID)
+	return nil
 }
 
 // charge stands in for a payment provider.

@@ -37,7 +37,7 @@ func Follow(ctx context.Context, bootstrap string, handle func(*kgo.Record)) err
 	client, err := kgo.NewClient(
 		kgo.SeedBrokers(bootstrap),
 		kgo.ConsumerGroup("dashboard"),
-		kgo.ConsumeTopics("invoices", "shipments", "reminders", "billing_errors"),
+		kgo.ConsumeTopics("invoices", "shipments", "reminders", "billing_errors", "shipping_errors"),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 	)
 	if err != nil {

@@ -66,6 +66,44 @@ func TestOrdersAreBilledOrDeadLettered(t *testing.T) {
 	}
 }
 
+func TestShipmentsAreRetriedOrDeadLettered(t *testing.T) {
+	startNode(t)
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	attempts := map[string]int{}
+	worker := make(chan error, 1)
+	go func() {
+		worker <- Ship(ctx, kafka, func(id string) error {
+			if attempts[id]++; id == "failing" || attempts[id] == 1 {
+				return errors.New("the parcel service is busy")
+			}
+			return nil
+		})
+	}()
+
+	for _, shipment := range []string{`{"id":"flaky"}`, `{"id":"failing"}`, `{}`} {
+		response, err := http.Post("http://"+address(2)+"/publish/shipments", "application/json", strings.NewReader(shipment))
+		check(t, err)
+		response.Body.Close()
+	}
+	want := []string{`{"id":"failing"}`, `{}`}
+	var deadLetters []string
+	check(t, Follow(ctx, kafka, func(record *kgo.Record) {
+		if record.Topic == "shipping_errors" {
+			deadLetters = append(deadLetters, string(record.Value))
+		}
+		if len(deadLetters) == len(want) {
+			stop()
+		}
+	}))
+
+	check(t, <-worker)
+	slices.Sort(deadLetters)
+	if !slices.Equal(deadLetters, want) || !maps.Equal(attempts, map[string]int{"flaky": 2, "failing": 3}) {
+		t.Errorf("dead letters %q, attempts %v", deadLetters, attempts)
+	}
+}
+
 func TestRepeatedDeliveryWritesOneInvoice(t *testing.T) {
 	billing := start(t, charge)
 	for range 2 {

@@ -1,13 +1,14 @@
 import os
 from contextlib import suppress
-from threading import Lock
+from threading import Event, Lock, Thread
 
 from standardwebhooks import Webhook
 
 from billing import Billing
 from orders import Order, follow, place
+from shipping import ship
 
-output = Lock()  # the webhook runs in other threads
+output = Lock()  # the webhook and the worker run in other threads
 
 
 def show(*values: object) -> None:
@@ -22,11 +23,17 @@ def charge(order: Order) -> None:
         raise RuntimeError("the payment has failed")
 
 
+def dispatch(order_id: str) -> None:
+    """Stands in for a parcel service."""
+    show("shipping order", order_id)
+
+
 def main() -> None:
     bootstrap = os.getenv("KAFKA_BOOTSTRAP", "127.0.0.1:9092")
     flotilla_url = os.getenv("FLOTILLA_URL", "http://127.0.0.1:7402")
     billing = Billing(flotilla_url, Webhook(os.environ["WEBHOOK_SECRET"]), charge, reminder_seconds=5)
     billing.serve(int(os.getenv("WEBHOOK_PORT", "9900")))
+    Thread(target=ship, args=(flotilla_url, dispatch, Event()), daemon=True).start()
 
     place(bootstrap, [Order("101", 25), Order("102", 5000)])
     for topic, value in follow(bootstrap):

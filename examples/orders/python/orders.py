@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
-RESULT_TOPICS = ["invoices", "shipments", "reminders", "billing_errors"]
+RESULT_TOPICS = ["invoices", "shipments", "reminders", "billing_errors", "shipping_errors"]
 
 
 @dataclass

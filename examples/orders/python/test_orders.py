@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from http.client import HTTPConnection, HTTPResponse
 from itertools import islice
 from pathlib import Path
+from threading import Event, Thread
 from urllib.request import urlopen
 
 import pytest
@@ -16,6 +17,7 @@ from standardwebhooks import Webhook
 
 from billing import Billing
 from orders import Order, follow, place
+from shipping import ship
 
 pytestmark = pytest.mark.timeout(60)
 
@@ -70,6 +72,25 @@ def test_orders_are_billed_or_dead_lettered(charges: Counter[str]) -> None:
         "shipments flaky",
     ]
     assert charges == {"flaky": 2, "failing": 3}
+
+
+def test_shipments_are_retried_or_dead_lettered(request: pytest.FixtureRequest) -> None:
+    attempts: Counter[str] = Counter()
+
+    def dispatch(order_id: str) -> None:
+        attempts[order_id] += 1
+        if order_id == "failing" or attempts[order_id] == 1:
+            raise RuntimeError("the parcel service is busy")
+
+    stop = Event()
+    request.addfinalizer(stop.set)
+    Thread(target=ship, args=(URL, dispatch, stop), daemon=True).start()
+    for shipment in [b'{"id":"flaky"}', b'{"id":"failing"}', b"{}"]:
+        urlopen(f"{URL}/publish/shipments", shipment).close()
+    with closing(follow(KAFKA)) as records:
+        dead_letters = (value for topic, value in records if topic == "shipping_errors")
+        assert set(islice(dead_letters, 2)) == {b'{"id":"failing"}', b"{}"}
+    assert attempts == {"flaky": 2, "failing": 3}
 
 
 def test_repeated_delivery_writes_one_invoice() -> None:

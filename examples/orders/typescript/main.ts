@@ -2,6 +2,7 @@ import { Kafka, logLevel } from "kafkajs";
 import { Webhook } from "standardwebhooks";
 import { serve } from "./billing.ts";
 import { follow, type Order, place } from "./orders.ts";
+import { ship } from "./shipping.ts";
 
 const {
     KAFKA_BOOTSTRAP = "127.0.0.1:9092",
@@ -16,8 +17,14 @@ async function charge(order: Order): Promise<void> {
     if (order.total > 1000) throw new Error("the payment has failed");
 }
 
+/** Stands in for a parcel service. */
+async function dispatch(orderId: string): Promise<void> {
+    console.log("shipping order", orderId);
+}
+
 const billing = { flotillaUrl: FLOTILLA_URL, webhook: new Webhook(WEBHOOK_SECRET), charge, reminderMs: 5000 };
 await serve(billing, Number(WEBHOOK_PORT));
+void ship(FLOTILLA_URL, dispatch);
 
 const kafka = new Kafka({ brokers: KAFKA_BOOTSTRAP.split(","), logLevel: logLevel.ERROR });
 await place(kafka, [

@@ -10,6 +10,7 @@ import { Kafka, logLevel } from "kafkajs";
 import { Webhook } from "standardwebhooks";
 import { serve } from "./billing.ts";
 import { follow, type Order, place } from "./orders.ts";
+import { ship } from "./shipping.ts";
 
 const FLOTILLA = process.env.FLOTILLA_BIN ?? "flotilla";
 const PORT = Number(process.env.FLOTILLA_PORT ?? 20000);
@@ -38,6 +39,25 @@ test("orders are billed or dead-lettered", { timeout }, async (t) => {
         "shipments flaky",
     ]);
     assert.deepEqual(charges, { flaky: 2, failing: 3 });
+});
+
+test("shipments are retried or dead-lettered", { timeout }, async (t) => {
+    await start(t);
+    const attempts: Record<string, number> = {};
+    async function dispatch(id: string): Promise<void> {
+        attempts[id] = (attempts[id] ?? 0) + 1;
+        if (id === "failing" || attempts[id] === 1) throw new Error("the parcel service is busy");
+    }
+    void ship(FLOTILLA_URL, dispatch, t.signal);
+    for (const body of ['{"id":"flaky"}', '{"id":"failing"}', "{}"]) {
+        assert.ok((await fetch(`${FLOTILLA_URL}/publish/shipments`, { method: "POST", body })).ok);
+    }
+    const kafka = new Kafka({ brokers: [KAFKA], logLevel: logLevel.ERROR });
+    const stream = new PassThrough({ objectMode: true, signal: t.signal });
+    const consumer = await follow(kafka, (topic, value) => topic === "shipping_errors" && stream.write(value));
+    const deadLetters = await stream.take(2).toArray().finally(consumer.disconnect);
+    assert.deepEqual(deadLetters.sort(), ['{"id":"failing"}', "{}"]);
+    assert.deepEqual(attempts, { flaky: 2, failing: 3 });
 });
 
 test("a repeated delivery writes one invoice", { timeout }, async (t) => {

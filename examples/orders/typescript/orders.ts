@@ -20,7 +20,8 @@ export async function place(kafka: Kafka, orders: Order[]): Promise<void> {
 export async function follow(kafka: Kafka, handle: (topic: string, value: string) => void): Promise<Consumer> {
     const consumer = kafka.consumer({ groupId: "dashboard", readUncommitted: false, maxWaitTimeInMs: 500 });
     await consumer.connect();
-    await consumer.subscribe({ topics: ["invoices", "shipments", "reminders", "billing_errors"], fromBeginning: true });
+    const topics = ["invoices", "shipments", "reminders", "billing_errors", "shipping_errors"];
+    await consumer.subscribe({ topics, fromBeginning: true });
     await consumer.run({ eachMessage: async ({ topic, message }) => handle(topic, String(message.value)) });
     return consumer;
 }

@@ -14,7 +14,7 @@ public class Main {
         var bootstrap = env.getOrDefault("KAFKA_BOOTSTRAP", "127.0.0.1:9092");
         Orders.place(bootstrap, new Order("101", 25), new Order("102", 5000));
         var closed = new CompletableFuture<Void>();
-        try (var consumer = Orders.follow(bootstrap)) {
+        try (var worker = new Shipping(bootstrap, Main::dispatch); var consumer = Orders.follow(bootstrap)) {
             // Leave the group, so that its next member need not wait for a timeout.
             Runtime.getRuntime().addShutdownHook(new Thread(() -> {
                 consumer.wakeup();
@@ -30,6 +30,11 @@ public class Main {
         } finally {
             closed.complete(null);
         }
+    }
+
+    /** Stands in for a parcel service. */
+    private static void dispatch(String orderId) {
+        System.out.println("shipping order " + orderId);
     }
 
     /** Stands in for a payment provider. */

@@ -36,7 +36,7 @@ final class Orders {
                 "auto.offset.reset", "earliest",
                 "isolation.level", "read_committed");
         var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer());
-        consumer.subscribe(List.of("invoices", "shipments", "reminders", "billing_errors"));
+        consumer.subscribe(List.of("invoices", "shipments", "reminders", "billing_errors", "shipping_errors"));
         return consumer;
     }
 }

@@ -35,6 +35,7 @@ class OrdersTest {
     static final String ORDER = "{\"id\":\"101\",\"total\":25}";
 
     final Map<String, Integer> charges = new ConcurrentHashMap<>();
+    final Map<String, Integer> dispatches = new ConcurrentHashMap<>();
     Process node;
     HttpServer server;
 
@@ -53,6 +54,22 @@ class OrdersTest {
         }
         assertEquals(expected, results.stream().sorted().toList());
         assertEquals(Map.of("flaky", 2, "failing", 3), charges);
+    }
+
+    @Test
+    void shipmentsAreRetriedOrDeadLettered() throws Exception {
+        for (var shipment : List.of("{\"id\":\"flaky\"}", "{\"id\":\"failing\"}", "{}")) {
+            var request = HttpRequest.newBuilder(URI.create(URL + "/publish/shipments")).POST(BodyPublishers.ofString(shipment));
+            HttpClient.newHttpClient().send(request.build(), BodyHandlers.discarding());
+        }
+        var deadLetters = new ArrayList<String>();
+        try (var worker = new Shipping(KAFKA, this::dispatch); var consumer = Orders.follow(KAFKA)) {
+            while (deadLetters.size() < 2) {
+                consumer.poll(Duration.ofSeconds(1)).records("shipping_errors").forEach(record -> deadLetters.add(record.value()));
+            }
+        }
+        assertEquals(List.of("{\"id\":\"failing\"}", "{}"), deadLetters.stream().sorted().toList());
+        assertEquals(Map.of("flaky", 2, "failing", 3), dispatches);
     }
 
     @Test
@@ -103,6 +120,13 @@ class OrdersTest {
         int attempt = charges.merge(order.id(), 1, Integer::sum);
         if (order.id().equals("failing") || (order.id().equals("flaky") && attempt == 1)) {
             throw new IllegalStateException("the payment has failed");
+        }
+    }
+
+    void dispatch(String orderId) {
+        int attempt = dispatches.merge(orderId, 1, Integer::sum);
+        if (orderId.equals("failing") || attempt == 1) {
+            throw new IllegalStateException("the parcel service is busy");
         }
     }
 
