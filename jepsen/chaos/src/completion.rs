@@ -13,7 +13,9 @@ use flotilla_client::{
     Client, ClientError, ConsumerRecord, PartitionIndex, Timestamp, TopicName, WorkName,
     dead_letter_topic,
 };
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 use crate::captured::CapturedTopic;
 use crate::fault::FaultKind;
@@ -21,7 +23,7 @@ use crate::final_phase::read_each;
 use crate::payload::decode;
 use crate::recorder::Recorder;
 use crate::workload::{
-    REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, services, transactions,
+    REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, queues, services, transactions,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -51,8 +53,21 @@ pub(crate) async fn run(
     let has = |workload| workloads.contains(&workload);
     if has(Workload::Subscriptions) {
         completion
-            .end_deliveries(WorkName::parse(SUBSCRIPTION)?)
+            .end_deliveries(
+                WorkName::parse(SUBSCRIPTION)?,
+                Workload::Subscriptions,
+                REPEATED_MAX,
+            )
             .await;
+    }
+    if has(Workload::Queues) {
+        let mut workers = JoinSet::new();
+        queues::start_workers(context, &CancellationToken::new(), &mut workers)?;
+        completion
+            .end_deliveries(WorkName::parse(queues::QUEUE)?, Workload::Queues, 0)
+            .await;
+        // This records their open calls.
+        workers.shutdown().await;
     }
     if has(Workload::Scheduled) {
         let has_wrong_clocks = faults.contains(&FaultKind::ClockJump);
@@ -89,14 +104,14 @@ struct Completion {
 }
 
 impl Completion {
-    async fn end_deliveries(&self, name: WorkName) {
+    async fn end_deliveries(&self, name: WorkName, workload: Workload, repeated_max: usize) {
         let letters = dead_letter_topic(&name);
         let log = self.recorder.process(ClientKind::Harness);
         let pending = log.begin(FinalDeliveries {
             subscription: name.to_string(),
-            topic: Workload::Subscriptions.name().to_owned(),
+            topic: workload.name().to_owned(),
             dead_letter_topic: letters.to_string(),
-            repeated_max: REPEATED_MAX,
+            repeated_max,
         });
         let open = self.open_deliveries(&name).await;
         match (open, self.read_topic(&letters).await) {

@@ -101,7 +101,7 @@ struct Run {
     #[arg(long, value_delimiter = ',')]
     faults: Vec<FaultKind>,
     /// Workloads to run, separated by commas. Default: all but `kafka`, `services`, `transactions`,
-    /// `kafka-transactions` and `conditional`.
+    /// `kafka-transactions`, `conditional` and `queues`.
     #[arg(long, value_delimiter = ',')]
     workloads: Vec<Workload>,
     /// A setting for every node, such as `log.level="debug"`. Overrides the default of chaos runs. May be repeated.

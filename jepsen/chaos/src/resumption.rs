@@ -7,7 +7,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use flotilla_checker::history::{Action, AssignedBy, ClientKind, Nanos, Operation};
+use flotilla_checker::history::{Action, AssignedBy, ClientKind, Nanos, Operation, SettleOutcome};
 use tokio::time::{Instant, sleep};
 
 use crate::recorder::Recorder;
@@ -30,6 +30,7 @@ pub(crate) enum Work {
     CreateTopic,
     DeleteTopic,
     Deliver,
+    Settle,
     Schedule,
     Transact(ClientKind),
     ReadCommitted(ClientKind),
@@ -49,6 +50,7 @@ impl fmt::Display for Work {
             Self::DeleteTopic => "deleting topics",
             Self::Schedule => "scheduling messages",
             Self::Deliver => "receiving messages of a subscription",
+            Self::Settle => "settling messages of a queue",
             Self::Transact(client) => return write!(f, "transactions ({client:?})"),
             Self::ReadCommitted(client) => return write!(f, "reading their records ({client:?})"),
         })
@@ -104,6 +106,7 @@ const fn work_in(workload: Workload) -> &'static [Work] {
             Work::ReadCommitted(ClientKind::Kafka),
         ],
         Workload::Subscriptions => &[Work::Produce, Work::Deliver],
+        Workload::Queues => &[Work::Produce, Work::Settle],
         Workload::Scheduled => &[Work::Schedule],
         // The final reads wait for all changes.
         Workload::Capture => &[],
@@ -129,6 +132,10 @@ fn work_of(operation: &Operation) -> Option<Work> {
         Action::CreateTopic(_) => Work::CreateTopic,
         Action::DeleteTopic(_) => Work::DeleteTopic,
         Action::Delivery(_) => Work::Deliver,
+        Action::Settle(call) => {
+            let (_, outcome) = call.outcome.ok()?;
+            (*outcome == SettleOutcome::Settled).then_some(Work::Settle)?
+        }
         Action::Schedule(_) => Work::Schedule,
         Action::Transaction(_) => Work::Transact(operation.client),
         Action::CommittedRead(call) => {

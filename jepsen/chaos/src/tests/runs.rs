@@ -174,3 +174,33 @@ async fn short_run_passes_and_fails_once_a_record_is_hidden() {
     assert!(result.contains(&partition.to_string()));
     assert!(judgement.line(SEED).starts_with("verdict: FAIL seed=11 "));
 }
+
+/// Goal: a queue keeps its guarantees while nodes are killed and restarted.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes about a minute"]
+async fn queue_survives_kills_and_restarts() {
+    let _machine = MACHINE.lock().await;
+    let binary = find_binary().expect("`make dev` builds the binary");
+    let world = FullWorld::on_directories(&binary, 3, SEED, &NodeOptions::default())
+        .await
+        .unwrap();
+    let options = RunOptions {
+        seed: SEED,
+        length: Duration::from_secs(30),
+        faults: vec![FaultKind::KillAll, FaultKind::RollingRestart],
+        workloads: vec![Workload::Queues],
+        rate: 100,
+    };
+    let result = execute_run(&world, options, |what| eprintln!("{what}")).await;
+    let run = result.unwrap();
+    let report = &run.judgement.report;
+    eprintln!("{report}{}", run.judgement.line(SEED));
+    assert_ne!(
+        run.judgement.ruling,
+        CheckResult::Fail,
+        "{:?}",
+        run.breakdowns
+    );
+    assert!(report.coverage.accepted_deliveries > 100);
+    assert!(report.coverage.dead_letters > 0);
+}

@@ -19,6 +19,7 @@ pub(crate) struct Appender {
     log: ProcessLog,
     topic: LoadedTopic,
     timeouts: RequestTimeouts,
+    keys_per_partition: Option<u64>,
 }
 
 impl Appender {
@@ -32,7 +33,14 @@ impl Appender {
             log: context.process(ClientKind::Native),
             topic,
             timeouts,
+            keys_per_partition: None,
         })
+    }
+
+    /// Gives the records keys, each of which is used in only one partition.
+    pub(super) const fn with_keys(mut self, per_partition: u64) -> Self {
+        self.keys_per_partition = Some(per_partition);
+        self
     }
 
     /// Sends batches at this pace, each to a random partition.
@@ -53,7 +61,11 @@ impl Appender {
     pub(crate) async fn append(&mut self, partition: PartitionIndex, count: u32) -> bool {
         let values: Vec<_> = (0..count).map(|_| self.log.next_value()).collect();
         let publication = |value: &RecordValue| {
-            Publication::new(record_for(&self.topic, *value).partition(partition))
+            let mut record = record_for(&self.topic, *value).partition(partition);
+            if let Some(keys) = self.keys_per_partition {
+                record = record.key(format!("key-{partition}-{}", value.counter() % keys));
+            }
+            Publication::new(record)
         };
         let publications = values.iter().map(publication).collect();
         let invoked_at = self.log.now();

@@ -16,6 +16,7 @@ mod kafka;
 mod late_commit;
 mod pace;
 mod pipelined;
+pub(crate) mod queues;
 mod scheduled;
 mod seen;
 pub(crate) mod services;
@@ -80,6 +81,8 @@ pub enum Workload {
     KafkaTransactions,
     /// Writers that race with conditional appends.
     Conditional,
+    /// A queue with workers that settle, renew and abandon its messages.
+    Queues,
 }
 
 /// The error for a string that is not the name of a workload.
@@ -114,6 +117,7 @@ impl Workload {
             Self::Transactions,
             Self::KafkaTransactions,
             Self::Conditional,
+            Self::Queues,
         ])
     }
 
@@ -138,6 +142,7 @@ impl Workload {
             Self::Transactions => "transactions",
             Self::KafkaTransactions => "kafka-transactions",
             Self::Conditional => "conditional",
+            Self::Queues => "queues",
         }
     }
 
@@ -147,7 +152,7 @@ impl Workload {
             Self::Assigned | Self::Idempotent | Self::Kafka => 40,
             Self::Groups | Self::Compacted | Self::Transactions | Self::KafkaTransactions => 14,
             Self::Jobs | Self::Tail | Self::Services | Self::Conditional => 5,
-            Self::Subscriptions => 3,
+            Self::Subscriptions | Self::Queues => 3,
             Self::Scheduled | Self::Capture => 2,
             Self::Http => 1,
             // These workloads have their own pace.
@@ -169,7 +174,7 @@ impl Workload {
 
     const fn partitions(self) -> u32 {
         match self {
-            Self::Assigned | Self::Subscriptions => 4,
+            Self::Assigned | Self::Subscriptions | Self::Queues => 4,
             Self::Idempotent | Self::Groups | Self::Kafka => 6,
             Self::Pipelined => 3,
             Self::Jobs | Self::Http | Self::Tail | Self::Compacted => 2,
@@ -221,6 +226,7 @@ pub(crate) async fn start(
             Workload::Topics => topics::start(&context, processes)?,
             Workload::Scheduled => scheduled::start(&context, processes).await?,
             Workload::Subscriptions => subscriptions::start(&context, processes).await?,
+            Workload::Queues => queues::start(&context, processes).await?,
             Workload::Capture => capture::start(&context, processes).await?,
             Workload::Services => services::start(&context, processes).await?,
             Workload::Kafka => kafka::start(&context, processes).await?,

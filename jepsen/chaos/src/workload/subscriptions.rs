@@ -17,7 +17,6 @@ use super::appender::Appender;
 use super::context::{RequestTimeouts, WorkloadContext};
 use super::endpoint::DeliveryHandler;
 use super::pace::Pace;
-use crate::recorder::ProcessLog;
 
 pub(crate) const SUBSCRIPTION: &str = "hook";
 /// Maximum number of deliveries that a new owner repeats: the outcomes that the previous one may not have stored yet, as
@@ -44,11 +43,10 @@ pub(super) async fn start(
     // Messages are delivered until the end of the final reads.
     context.spawn_server(serve(listener, Arc::new(handler)));
     create(&context.setup_client()?, topic.name.clone(), &url).await?;
-    let observer = OwnerObserver {
-        log: context.process(ClientKind::Harness),
-        known: None,
-    };
-    processes.spawn(observer.run(context.clone()));
+    processes.spawn(observe_owner(
+        context.clone(),
+        WorkName::parse(SUBSCRIPTION)?,
+    ));
     for _ in 0..PRODUCERS {
         let appender = Appender::new(context, topic.clone(), RequestTimeouts::Usual)?;
         let pace = Pace::of_rate(context.rate(), PRODUCERS, BATCH, context.stop());
@@ -77,45 +75,25 @@ async fn create(client: &Client, topic: TopicName, url: &str) -> anyhow::Result<
     Ok(())
 }
 
-/// Records which nodes deliver the messages.
-struct OwnerObserver {
-    log: ProcessLog,
-    known: Option<FencingToken>,
-}
-
-impl OwnerObserver {
-    async fn run(mut self, context: WorkloadContext) {
-        let mut pace = Pace::every(LOOK_INTERVAL, context.stop());
-        while pace.next().await {
-            // The addresses of the nodes can change.
-            if let Ok(client) = context.client() {
-                self.look(&client).await;
-            }
-        }
-    }
-
-    async fn look(&mut self, client: &Client) {
-        let Ok(name) = WorkName::parse(SUBSCRIPTION) else {
-            return;
+/// Records which nodes deliver the messages of a subscription.
+pub(super) async fn observe_owner(context: WorkloadContext, name: WorkName) {
+    let log = context.process(ClientKind::Harness);
+    let job = progress_topic(&name);
+    let mut pace = Pace::every(LOOK_INTERVAL, context.stop());
+    while pace.next().await {
+        // The addresses of the nodes can change.
+        let Ok(client) = context.client() else {
+            continue;
         };
-        let job = progress_topic(&name);
         let jobs = client.jobs().list().await.unwrap_or_default();
-        let mut owned = jobs
+        let owned = jobs
             .iter()
-            .filter(|found| found.job.as_str() == job.as_str() && found.owner.is_some());
-        let token = owned
-            .next()
-            .map(|found| FencingToken::new(found.token.get()));
-        if let Some(token) = token
-            && self.known != Some(token)
-        {
-            self.known = Some(token);
-            let subscription = SUBSCRIPTION.to_owned();
-            let owner = DeliveryOwner {
-                subscription,
-                token,
-            };
-            self.log.event(Action::DeliveryOwner(owner));
+            .find(|found| found.job.as_str() == job.as_str() && found.owner.is_some());
+        if let Some(owned) = owned {
+            log.event(Action::DeliveryOwner(DeliveryOwner {
+                subscription: name.to_string(),
+                token: FencingToken::new(owned.token.get()),
+            }));
         }
     }
 }

@@ -12,6 +12,7 @@ mod log;
 mod order;
 mod prefix_max;
 mod producers;
+mod queues;
 mod recovery;
 mod scheduled;
 mod subscriptions;
@@ -54,6 +55,7 @@ const CHECKERS: &[&dyn Checker] = &[
     &order::int_poll_skip::IntPollSkip,
     &subscriptions::invented_delivery::InventedDelivery,
     &log::invented_read::InventedRead,
+    &queues::key_order::KeyOrder,
     &capture::lost_change::LostChange,
     &subscriptions::lost_delivery::LostDelivery,
     &transactions::lost_transaction::LostTransaction,
@@ -64,6 +66,7 @@ const CHECKERS: &[&dyn Checker] = &[
     &order::nonmonotonic_send::NonmonotonicSend,
     &groups::offset_commit_back::OffsetCommitBack,
     &groups::old_generation::OldGeneration,
+    &queues::overlapping_leases::OverlappingLeases,
     &order::poll_skip::PollSkip,
     &transactions::read_agreement::ReadAgreement,
     &order::real_time_order::RealTimeOrder,
@@ -71,6 +74,7 @@ const CHECKERS: &[&dyn Checker] = &[
     &capture::repeated_change::RepeatedChange,
     &subscriptions::repeated_delivery::RepeatedDelivery,
     &log::replica_equality::ReplicaEquality,
+    &queues::returned_message::ReturnedMessage,
     &scheduled::scheduled_early::ScheduledEarly,
     &scheduled::scheduled_once::ScheduledOnce,
     &order::send_order::SendOrder,

@@ -43,6 +43,7 @@ pub(super) fn coverage(view: &View<'_>) -> Coverage {
         let accepted = subscription.accepted.values().map(Vec::len);
         coverage.accepted_deliveries += accepted.sum::<usize>();
         coverage.repeated_deliveries += subscription.repeated();
+        coverage.consumed_records += subscription.leases.len();
         let letters = subscription
             .result
             .map(|(_, _, result)| result.dead_letters.len());

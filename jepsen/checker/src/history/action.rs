@@ -8,9 +8,10 @@ use super::{
     Assign, Call, CancelScheduled, CaptureResult, CommittedOffsetRead, CommittedRead,
     CommittedRecords, CreateTopic, DeleteTopic, Delivery, DeliveryOwner, DeliveryResult, Fetch,
     Fetched, FinalCapture, FinalDeliveries, FinalRead, FinalSchedule, GroupAssigned,
-    GroupOffsetRead, GroupRevoked, JobAcquire, JobAcquired, JobRelease, ListTopics, Offset,
-    OffsetCommit, Outcome, ProcessedRange, Produce, Produced, Schedule, ScheduleResult, Scheduled,
-    Seek, StoredLog, Subscribe, TailRead, TopicPartition, Transaction,
+    GroupOffsetRead, GroupRevoked, JobAcquire, JobAcquired, JobRelease, Lease, ListTopics, Offset,
+    OffsetCommit, Outcome, ProcessedRange, Produce, Produced, Receive, Schedule, ScheduleResult,
+    Scheduled, Seek, Settle, SettleOutcome, StoredLog, Subscribe, TailRead, TopicPartition,
+    Transaction,
 };
 
 /// The kind of an operation. A call takes time and has an outcome. An event has neither.
@@ -33,6 +34,8 @@ pub enum Action {
     ListTopics(Call<ListTopics, BTreeSet<String>>),
     Delivery(Call<Delivery, ()>),
     FinalDeliveries(Call<FinalDeliveries, DeliveryResult>),
+    Receive(Call<Receive, Vec<Lease>>),
+    Settle(Call<Settle, SettleOutcome>),
     Schedule(Call<Schedule, Scheduled>),
     CancelScheduled(Call<CancelScheduled, ()>),
     FinalSchedule(Call<FinalSchedule, ScheduleResult>),
@@ -40,7 +43,7 @@ pub enum Action {
     Transaction(Call<Transaction, ()>),
     CommittedRead(Call<CommittedRead, CommittedRecords>),
     GroupOffsetRead(Call<GroupOffsetRead, Option<Offset>>),
-    /// Event: a node began to deliver the messages of a subscription.
+    /// Event: a node was seen to deliver the messages of a subscription.
     DeliveryOwner(DeliveryOwner),
     /// Event: partitions were assigned to a member.
     GroupAssigned(GroupAssigned),
@@ -84,6 +87,8 @@ impl Action {
             Self::JobAcquire(call) => call.outcome.kind(),
             Self::ListTopics(call) => call.outcome.kind(),
             Self::FinalDeliveries(call) => call.outcome.kind(),
+            Self::Receive(call) => call.outcome.kind(),
+            Self::Settle(call) => call.outcome.kind(),
             Self::Schedule(call) => call.outcome.kind(),
             Self::FinalSchedule(call) => call.outcome.kind(),
             Self::FinalCapture(call) => call.outcome.kind(),

@@ -6,10 +6,10 @@ use super::{
     Action, Assign, Call, CancelScheduled, CaptureResult, ClientKind, CommittedOffsetRead,
     CommittedRead, CommittedRecords, CreateTopic, DeleteTopic, Delivery, DeliveryResult, Fetch,
     Fetched, FinalCapture, FinalDeliveries, FinalRead, FinalSchedule, GroupOffsetRead, JobAcquire,
-    JobAcquired, JobRelease, ListTopics, Nanos, Offset, OffsetCommit, Operation, Outcome, Place,
-    ProcessNumber, Produce, Produced, ProducerStamp, RecordKey, RecordValue, Schedule,
-    ScheduleResult, Scheduled, Seek, SeenRecord, SentRecord, StoredLog, Subscribe, TailRead,
-    TopicPartition, Transaction,
+    JobAcquired, JobRelease, Lease, ListTopics, Nanos, Offset, OffsetCommit, Operation, Outcome,
+    Place, ProcessNumber, Produce, Produced, ProducerStamp, Receive, RecordKey, RecordValue,
+    Schedule, ScheduleResult, Scheduled, Seek, SeenRecord, SentRecord, Settle, SettleOutcome,
+    StoredLog, Subscribe, TailRead, TopicPartition, Transaction,
 };
 
 /// The request of a call, with the type of its response.
@@ -197,6 +197,8 @@ requests! {
     ListTopics => BTreeSet<String>,
     Delivery => (),
     FinalDeliveries => DeliveryResult,
+    Receive => Vec<Lease>,
+    Settle => SettleOutcome,
     Schedule => Scheduled,
     CancelScheduled => (),
     FinalSchedule => ScheduleResult,

@@ -18,7 +18,7 @@ pub struct Delivery {
     pub attempt: u32,
 }
 
-/// A node has become the owner of the subscription, and delivers its messages.
+/// A node was seen as the owner of the subscription. One process looks again and again, and records each result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeliveryOwner {

@@ -19,6 +19,7 @@ mod json_lines;
 mod number;
 mod operation;
 mod outcome;
+mod queues;
 mod record_value;
 mod records;
 mod schedules;
@@ -39,6 +40,7 @@ pub use number::{
 };
 pub use operation::{ClientKind, Operation, OperationError, OperationIndex};
 pub use outcome::{Call, Outcome};
+pub use queues::{Lease, Receive, Settle, SettleAction, SettleOutcome};
 pub use record_value::RecordValue;
 pub use records::{
     Assign, AssignedBy, Fetch, Fetched, FinalRead, Place, Produce, Produced, ProducerStamp,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::captures::BROKEN_CAPTURES;
 use super::compacted::BROKEN_COMPACTIONS;
 use super::deliveries::BROKEN_DELIVERIES;
+use super::queues::BROKEN_QUEUES;
 use super::scenario::{
     READER, Scenario, Value, at, commit, orders, place, seen, send, send_guarded, send_with_id,
     stamp, value,
@@ -702,6 +703,7 @@ fn every_property_has_a_violating_history() {
         BROKEN_GROUPS,
         BROKEN_ADMINISTRATION_AND_RECOVERY,
         BROKEN_DELIVERIES,
+        BROKEN_QUEUES,
         BROKEN_SCHEDULES,
         BROKEN_CAPTURES,
         BROKEN_COMPACTIONS,

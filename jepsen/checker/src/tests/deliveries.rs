@@ -11,7 +11,7 @@ use crate::{Contract, Unmet, Verdict, judge};
 
 const ENDPOINT: u32 = 40;
 
-fn delivery(offset: u64, of: Value) -> Delivery {
+pub(super) fn delivery(offset: u64, of: Value) -> Delivery {
     Delivery {
         subscription: "billing".to_owned(),
         partition: orders(),
@@ -40,7 +40,7 @@ impl Scenario {
         self.next(ENDPOINT, request, |draft, end| draft.failed(end, "500"));
     }
 
-    fn owned_by(&mut self, token: u64) {
+    pub(super) fn owned_by(&mut self, token: u64) {
         let owner = DeliveryOwner {
             subscription: "billing".to_owned(),
             token: FencingToken::new(token),
@@ -48,7 +48,7 @@ impl Scenario {
         self.event(0, Action::DeliveryOwner(owner));
     }
 
-    fn deliveries_end(&mut self, open: u64, dead_letters: &[Value]) {
+    pub(super) fn deliveries_end(&mut self, open: u64, dead_letters: &[Value]) {
         let dead_letters = dead_letters.iter().map(|of| Some(value(*of)));
         let result = DeliveryResult {
             open,

@@ -8,6 +8,7 @@ mod forms;
 mod generated;
 mod good;
 mod large;
+mod queues;
 mod runs;
 mod scenario;
 mod schedules;

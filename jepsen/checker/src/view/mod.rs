@@ -14,6 +14,7 @@ mod compaction;
 mod compile;
 mod final_log;
 mod group_partition;
+mod lease;
 mod log_entry;
 mod partition;
 mod poll_step;
@@ -28,6 +29,7 @@ pub(crate) use attempt::{Attempt, Fate};
 pub(crate) use capture::{CaptureView, CapturedRow};
 pub(crate) use final_log::FinalLog;
 pub(crate) use group_partition::{CommitTry, CommittedRead, GroupPartition};
+pub(crate) use lease::LeaseView;
 pub(crate) use log_entry::{LogEntry, Sighting, SightingSource};
 pub(crate) use partition::PartitionView;
 pub(crate) use poll_step::{Poll, PollStep, StepAnomaly};
@@ -76,6 +78,7 @@ impl<'a> View<'a> {
             captures: capture::gather(operations),
             transactions: TransactionsView::new(operations),
         };
+        lease::gather(operations, &mut view.subscriptions);
         view.poll_steps = poll_step::find(&view);
         view
     }

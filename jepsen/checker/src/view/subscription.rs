@@ -2,19 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::LeaseView;
 use crate::history::{
-    Action, Delivery, DeliveryResult, FencingToken, FinalDeliveries, Offset, Operation,
+    Action, Delivery, DeliveryResult, FencingToken, FinalDeliveries, Nanos, Offset, Operation,
     TopicPartition,
 };
 
 #[derive(Default)]
 pub(crate) struct SubscriptionView<'a> {
-    /// All requests to the endpoint, with their operations.
+    /// All requests to the endpoint or leases to workers, with their operations.
     pub(crate) requests: Vec<(usize, &'a Delivery)>,
-    /// The operations in which the endpoint accepted each message.
+    /// The operations in which the endpoint accepted each message, or one in which a worker may have.
     pub(crate) accepted: BTreeMap<(&'a TopicPartition, Offset), Vec<usize>>,
     /// The tokens of the nodes that delivered messages.
     pub(crate) owners: BTreeSet<FencingToken>,
+    /// The same tokens, by the times at which they were seen.
+    pub(crate) owner_at: BTreeMap<Nanos, FencingToken>,
+    /// Only in a queue. Sorted by the time at which they were received.
+    pub(crate) leases: Vec<LeaseView<'a>>,
     /// The state after all faults have ended, if it could be read.
     pub(crate) result: Option<(usize, &'a FinalDeliveries, &'a DeliveryResult)>,
 }
@@ -42,6 +47,7 @@ pub(super) fn gather(operations: &[Operation]) -> BTreeMap<&str, SubscriptionVie
             Action::DeliveryOwner(owner) => {
                 let view = found.entry(&owner.subscription).or_default();
                 view.owners.insert(owner.token);
+                view.owner_at.insert(operation.invoked_at, owner.token);
             }
             Action::FinalDeliveries(call) => {
                 let view = found.entry(&call.request.subscription).or_default();

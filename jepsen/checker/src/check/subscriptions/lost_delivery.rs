@@ -1,5 +1,5 @@
 //! **lost-delivery.** At the end, the endpoint of a subscription has accepted every message of the topic, or the
-//! message is in the dead-letter topic or still open.
+//! message is in the dead-letter topic or still open. In a queue, each acceptance counts that was not refused.
 //!
 //! Source: a subscription delivers each message at least once.
 
