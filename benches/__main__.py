@@ -14,7 +14,7 @@ from .comparison.options import Options
 from .comparison.processes import RunError, run
 from .comparison.session import SYSTEMS, Session
 from .readings import Origin, Results, Series
-from .rows import QUICK_ROWS, ROWS, Row
+from .rows import JOBS, PUSH, QUEUES, QUICK_ROWS, ROWS, Row
 
 PROGRAM = "python3 -m benches"
 USAGE = """%(prog)s [ROW...] [OPTION...] [-- OPTION OF THE LOAD DRIVER...]
@@ -40,6 +40,12 @@ SIZES = {
     "many_records": "records of each run of `partitions`",
     "idle_replicas": "replicas on each node in `idle-replicas`",
     "idle_seconds": "duration for which `partitions` and `idle-replicas` watch idle nodes",
+    "queue_records": "records of each run of `share-500` and `pull-500`",
+    "queue_single_records": "records of each run of `share-1` and `pull-1`",
+    "push_records": "records of each run of `push-rate`",
+    "jobs": "jobs of `keyed-jobs`, and later records of `held-record`",
+    "node_kills": "kills of nodes in `keyed-jobs`",
+    "hold_seconds": "time for which `held-record` holds its record",
     "archive_megabytes": "archived data of `archive-replay` and `archive-growth`",
     "archive_partitions": "partitions of that data",
     "archive_node_mebibytes": "memory limit of each node with that data",
@@ -159,6 +165,8 @@ def with_programs(options: Options, rows: list[Row], profile: str) -> Options:
         tools.nats()
     if "floor" in columns:
         tools.floor()
+    if any(row.section in (QUEUES, JOBS, PUSH) for row in rows):
+        tools.queues()
     if any(row.name == "single" for row in rows):
         tools.python()
     if "build" in columns and not (options.build and options.build.exists() and options.build != options.binary):

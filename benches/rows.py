@@ -5,7 +5,7 @@ from functools import partial
 
 from . import driver
 from .archive import large, produce, quiet
-from .comparison import large_loads, loads, topics
+from .comparison import jobs, large_loads, loads, queues, topics
 from .comparison.session import Session
 
 # A figure of all runs together.
@@ -29,6 +29,22 @@ FIGURES = {
     "consumer": "`group.protocol=consumer`, records/s",
     "producer_silence": "longest silence of the producer, ms",
     "consumer_silence": "longest silence of the consumer, ms",
+    "batch": "records per fetch",
+    "unconfirmed": "acceptances that were not confirmed",
+    "delivery_pause": "longest pause in deliveries, ms",
+    "confirmation_pause": "longest pause in confirmed acceptances, ms",
+    "job_seconds": "until all jobs are finished, s",
+    "node_kills": "nodes killed",
+    "worker_kills": "workers killed",
+    "settled": "accepted, confirmed as `settled`",
+    "already_finished": "accepted, confirmed as `already-finished`",
+    "unanswered": "accepted by a worker that was killed before the response",
+    "dead_letters": "dead letters",
+    "redeliveries": "repeated deliveries",
+    "held": "held for, s",
+    "renewals": "renewals",
+    "later": "later records accepted meanwhile",
+    "later_seconds": "until the last of them, s",
     "cold": "replay, MB/s",
     "fio": "`fio`, MB/s",
     "to_fio": "ratio to `fio`",
@@ -70,13 +86,16 @@ FIGURES = {
 
 KAFKA_CLIENTS = "Kafka's clients"
 OWN_CLIENTS = "Own clients, one partition or stream"
+QUEUES = "Queues, one partition or stream"
+JOBS = "Queues under faults"
+PUSH = "Push delivery"
 LARGE = "Large data and many partitions"
 SCALING = "Ten times the load"
 THREADS = "Busiest threads"
 ARCHIVE = "Archive"
 DRIVEN = "Availability, storage and features"
 BUILDS = "The binary of `make build`"
-SECTIONS = (KAFKA_CLIENTS, OWN_CLIENTS, LARGE, SCALING, THREADS, ARCHIVE, DRIVEN, BUILDS)
+SECTIONS = (KAFKA_CLIENTS, OWN_CLIENTS, QUEUES, JOBS, PUSH, LARGE, SCALING, THREADS, ARCHIVE, DRIVEN, BUILDS)
 
 
 @dataclass(frozen=True)
@@ -101,7 +120,7 @@ class Row:
     @property
     def shares_clusters(self) -> bool:
         """Whether it uses the nodes of the previous row."""
-        return self.section in (KAFKA_CLIENTS, OWN_CLIENTS, BUILDS)
+        return self.section in (KAFKA_CLIENTS, OWN_CLIENTS, QUEUES, BUILDS)
 
 
 def driven(name: str, title: str, group: str) -> Row:
@@ -115,6 +134,7 @@ OWN = ("flotilla", "nats", "baseline")
 BOTH_BUILDS = ("flotilla", "build")
 THROUGHPUT = ("rate", "cpu")
 LATENCY = ("p50", "p99", WORST_TO_BEST, "p999", "read_p50", "read_p99", "read_p999", "cpu", "memory")
+ACCEPTED = ("rate", "batch", "cpu")
 SCALES = tuple(large_loads.FACTORS)
 
 # Memory comes first, while the nodes are new. The loads with many requests follow, because they warm up Kafka further.
@@ -148,8 +168,21 @@ ROWS = (
     Row("build-replay", BUILDS, "Replay of {replay_megabytes:,} MB", loads.own_replay, BOTH_BUILDS, THROUGHPUT, "build"),
     Row("build-one-at-a-time", BUILDS, "One record of 1 KiB at a time", partial(loads.own_produce, 1024, 1), BOTH_BUILDS,
         ("p50", "p99", "cpu"), "build"),
+    Row("share-500", QUEUES, "Java's share consumer, 4 workers, 500 records at a time", partial(queues.share_group, 4, 500),
+        (*BOTH, "baseline"), (*ACCEPTED, "unconfirmed"), "queues"),
+    Row("share-1", QUEUES, "Java's share consumer, 16 workers, one record at a time", partial(queues.share_group, 16, 1),
+        ("flotilla", "kafka-flush", "baseline"), (*ACCEPTED, "unconfirmed"), "queues"),
+    Row("share-failover", QUEUES, "Java's share consumer, the node that delivers is killed", queues.share_failover, BOTH, group="queues"),
+    Row("pull-500", QUEUES, "Go, 4 workers, 500 records at a time", partial(queues.own_workers, 4, 500), OWN, ACCEPTED, "queues"),
+    Row("pull-1", QUEUES, "Go, 16 workers, one record at a time", partial(queues.own_workers, 16, 1), OWN, ACCEPTED, "queues"),
     Row("create-1", KAFKA_CLIENTS, "Create a topic with 4 partitions", partial(topics.creation, 1), BOTH, group="topics"),
     Row("create-100", KAFKA_CLIENTS, "Create 100 such topics in one request", partial(topics.creation, 100), BOTH, group="topics"),
+    Row("keyed-jobs", JOBS, "16 workers take {jobs:,} jobs in the order of their keys, while nodes and workers are killed",
+        jobs.keyed_jobs, ("flotilla",), group="jobs"),
+    Row("held-record", JOBS, "One record is held for {hold_seconds:,} s, with {jobs:,} behind it", jobs.held_record, ("flotilla",),
+        group="jobs"),
+    Row("push-rate", PUSH, "Push {push_records:,} records of 1 KiB to one endpoint", queues.push_rate, ("flotilla", "baseline"),
+        THROUGHPUT, "features"),
     Row("cold-replay", LARGE, "Replay of {cold_megabytes:,} MB from a cold page cache", large_loads.cold_replay, ("flotilla",),
         ("cold", "fio", "to_fio", "from_disk", "cpu", "cold_beside", "quiet_p99", "beside_p99"), "large"),
     Row("large-start", LARGE, "Start of a node with {start_megabytes:,} MB", large_loads.large_start, ("flotilla",), group="large"),

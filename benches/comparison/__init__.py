@@ -1,5 +1,5 @@
 """The systems that are measured, and their loads.
 
-    loads, large_loads, topics -> the official clients, as child processes
+    loads, large_loads, topics, queues, jobs -> the official clients, as child processes
         +- session -> flotilla, kafka, nats: the nodes, as child processes on loopback
 """

@@ -58,6 +58,11 @@ class Cluster(abc.ABC):
             node.kill()
             node.wait()
 
+    def kill_node(self, at: int) -> None:
+        node = self.nodes.pop(at)
+        node.kill()
+        node.wait()
+
     def log(self, at: int) -> Path:
         return self.directory / f"node-{at + 1}.log"
 

@@ -9,6 +9,7 @@ from .cluster import NODE_COUNT, KafkaProtocolCluster
 from .processes import Client, RunError, run
 
 CLUSTER_ID = "ZmxvdGlsbGEtYmVuY2hlcw"
+SHARE_STATE_TOPIC = "__share_group_state"
 
 
 class JavaClients:
@@ -74,3 +75,15 @@ log.segment.delete.delay.ms=500
 
     def delete_topic(self, name: str) -> None:
         self.clients.run("delete", self.addresses, name)
+
+    @contextlib.contextmanager
+    def flushed_queue(self, topic: str) -> Iterator[None]:
+        """Kafka stores acknowledgements in the state topic, which exists after the first use of a share group."""
+        for name in (topic, SHARE_STATE_TOPIC):
+            self.clients.run("configure", self.addresses, name, "flush.messages", 1)
+        try:
+            yield
+        finally:
+            # Ctrl-C ends the nodes too.
+            if all(node.poll() is None for node in self.nodes.values()):
+                self.clients.run("configure", self.addresses, SHARE_STATE_TOPIC, "flush.messages")

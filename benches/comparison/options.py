@@ -29,6 +29,12 @@ class Options:
     many_records: int = 600_000
     idle_replicas: int = 10_000
     idle_seconds: float = 10
+    queue_records: int = 500_000
+    queue_single_records: int = 20_000
+    push_records: int = 100_000
+    jobs: int = 1_000_000
+    node_kills: int = 6
+    hold_seconds: int = 600
     archive_megabytes: int = 10_000
     archive_partitions: int = 100
     archive_node_mebibytes: int | None = None

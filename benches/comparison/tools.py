@@ -1,6 +1,7 @@
 """Downloads and builds the other systems, their clients and the floor, once, outside of the clone."""
 import functools
 import os
+import shutil
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -49,6 +50,27 @@ def nats() -> Path:
         "env", f"GOBIN={programs}", "go", "install", f"github.com/nats-io/nats-server/v2@v{NATS_VERSION}"))
     make(programs / "compiled", sorted(source.iterdir()), lambda: build("go", "-C", source, "build", "-o", programs / "load", "."))
     return programs
+
+
+@functools.cache
+def queues() -> Path:
+    """The program in queues/. It is built from a copy, so that the generated stubs stay outside of the clone."""
+    program, source, protos = CACHE / "queue-load/load", BENCHES / "queues", BENCHES.parent / "proto"
+    definitions = [protos / f"flotilla/v1/{name}.proto" for name in ("errors", "records", "queues")]
+
+    def compile_program() -> None:
+        copy = program.with_name("source")
+        shutil.rmtree(copy, ignore_errors=True)
+        shutil.copytree(source, copy)
+        build("go", "-C", copy, "build", "-o", f"{program.parent}/", "tool")
+        plugins = [f"--plugin={program.with_name(f'protoc-gen-{name}')}" for name in ("go", "go-grpc")]
+        build("protoc", f"--proto_path={protos}", *plugins, f"--go_out={copy}", f"--go-grpc_out={copy}", *definitions)
+        # .ci/lint-scripts has no stubs, so it cannot vet these files.
+        build("go", "-C", copy, "vet", "-tags", "generated", ".")
+        build("go", "-C", copy, "build", "-tags", "generated", "-o", program, ".")
+
+    make(program.with_name("compiled"), [*sorted(source.iterdir()), *definitions], compile_program)
+    return program
 
 
 @functools.cache

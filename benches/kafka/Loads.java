@@ -4,28 +4,35 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AlterConfigOp;
+import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.tools.ProducerPerformance;
 
 /**
  * Runs one command for each line of stdin, so that all runs use the same warm JVM. The last line that a command prints is a JSON object.
  *
  * <pre>
+ * configure ADDRESSES TOPIC KEY [VALUE]
  * create ADDRESSES TOPIC PARTITIONS [KEY VALUE]
  * delete ADDRESSES TOPIC
  * performance ADDRESSES TOPIC COUNT BYTES
+ * share ADDRESSES TOPIC GROUP WORKERS BATCH COUNT
+ * share-failover ADDRESSES TOPIC GROUP WORKERS BATCH COUNT
  * steady ADDRESSES TOPIC RATE WARM_UP COUNT
  * transactions ADDRESSES TOPIC PRODUCERS SECONDS
  * </pre>
  */
 public class Loads {
+    static final BufferedReader INPUT = new BufferedReader(new InputStreamReader(System.in));
+
     public static void main(String[] unused) throws Exception {
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
             error.printStackTrace();
             Runtime.getRuntime().halt(1);
         });
-        var input = new BufferedReader(new InputStreamReader(System.in));
-        for (String line; (line = input.readLine()) != null; ) {
+        for (String line; (line = INPUT.readLine()) != null; ) {
             String[] words = line.split(" ");
             String results = run(words[0], words[1], words[2], Arrays.copyOfRange(words, 3, words.length));
             System.out.println("{" + results + "}");
@@ -34,6 +41,8 @@ public class Loads {
 
     static String run(String command, String addresses, String topic, String[] rest) throws Exception {
         switch (command) {
+            case "configure" ->
+                configure(addresses, new ConfigResource(ConfigResource.Type.TOPIC, topic), rest[0], rest.length > 1 ? rest[1] : null);
             case "create" -> {
                 var config = rest.length > 1 ? Map.of(rest[1], rest[2]) : Map.<String, String>of();
                 try (var admin = admin(addresses)) {
@@ -47,6 +56,11 @@ public class Loads {
             }
             case "performance" -> ProducerPerformance.main(new String[] {"--bootstrap-server", addresses, "--topic", topic,
                 "--num-records", rest[0], "--record-size", rest[1], "--throughput", "-1"});
+            case "share", "share-failover" -> {
+                var shares = new Shares(addresses, topic, rest[0], Integer.parseInt(rest[1]), Integer.parseInt(rest[2]));
+                int count = Integer.parseInt(rest[3]);
+                return command.equals("share") ? shares.throughput(count) : shares.failover(count);
+            }
             case "steady" -> {
                 int[] numbers = Arrays.stream(rest).mapToInt(Integer::parseInt).toArray();
                 return new Steady(addresses, topic, numbers[0], numbers[1], numbers[2]).run();
@@ -57,6 +71,14 @@ public class Loads {
             default -> throw new IllegalArgumentException("unknown command " + command);
         }
         return "";
+    }
+
+    /** Null resets the setting. */
+    static void configure(String addresses, ConfigResource resource, String key, String value) throws Exception {
+        var change = new AlterConfigOp(new ConfigEntry(key, value), value == null ? AlterConfigOp.OpType.DELETE : AlterConfigOp.OpType.SET);
+        try (var admin = admin(addresses)) {
+            admin.incrementalAlterConfigs(Map.of(resource, List.of(change))).all().get();
+        }
     }
 
     static Admin admin(String addresses) {
