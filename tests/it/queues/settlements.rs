@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_client::SettlementOutcome::{AlreadyFinished, Invalid, Stale};
+use flotilla_client::SettlementOutcome::{AlreadyFinished, Invalid, Settled, Stale};
 use flotilla_client::admin::{RedriveOptions, SubscriptionRequest};
-use flotilla_client::{ErrorCode, Offset, Settlement};
+use flotilla_client::{Client, ErrorCode, Offset, Settlement};
 use flotilla_harness::condition::until;
 use flotilla_harness::endpoint::Endpoint;
-use flotilla_harness::http::{HttpRequest, ask};
 use flotilla_harness::phase::phase;
 use tokio::task::JoinSet;
 
@@ -42,7 +41,9 @@ async fn a_key_waits_through_releases_and_dead_letters_while_others_go_on() {
     phase("the last release and a rejection are confirmed after their dead letters");
     worker.settle(again.release().because("too slow")).await;
     let [a2] = worker.expect([("a2", 1)]).await;
-    worker.settle(a2.reject().because("no picture")).await;
+    let repeated = [a2.reject().because("no picture"), a2.reject()];
+    let outcomes = worker.queue.settle(&repeated).await.unwrap();
+    assert_eq!(outcomes, [Settled, AlreadyFinished]);
     let letters = read(&client, &name("work_errors")).await;
     let letters: Vec<_> = letters
         .iter()
@@ -89,6 +90,10 @@ async fn a_key_waits_through_releases_and_dead_letters_while_others_go_on() {
         .request_subscription(&work("work"), &redrive)
         .await
         .unwrap();
+    wait_for_state(&client, "work", "behind by the redrive too", |state| {
+        state.lag_messages == 4
+    })
+    .await;
     let [first, second] = worker.expect([("a1", 1), ("a2", 1)]).await;
     assert_eq!([&first.id, &second.id], [&a1.id, &a2.id]);
     worker.settle(first.accept()).await;
@@ -212,15 +217,19 @@ async fn waiting_calls_are_limited_and_those_that_disappear_get_no_message() {
         }
     }
     waiting(1_000).await;
-    let path = "/v1/subscriptions/work/receive?wait=1s";
-    let request = HttpRequest::post(path, "");
-    let refused = ask(&cluster.nodes()[0].http_address(), &request)
+    // A client repeats a refused call until its deadline.
+    let mut impatient = cluster.client_config();
+    impatient.deadline = Duration::from_secs(3);
+    let queue = Client::connect(impatient)
         .await
-        .unwrap();
+        .unwrap()
+        .queue(work("work"));
+    let refused = queue.receive(&options(1, Duration::ZERO)).await;
+    let refused = format!("{refused:?}");
     assert!(
-        refused.text().contains("1000 calls already wait"),
-        "{}",
-        refused.text()
+        refused.contains("1000 calls already wait")
+            || refused.contains("has not responded in time"),
+        "{refused}"
     );
 
     calls.shutdown().await;

@@ -38,12 +38,11 @@ pub(super) async fn publish_jobs(client: &Client, values: &[&str]) {
 }
 
 pub(super) fn options(messages_max: u32, wait: Duration) -> ReceiveOptions {
-    ReceiveOptions {
-        messages_max,
-        wait,
-        worker: "tester".to_owned(),
-        ..ReceiveOptions::default()
-    }
+    let mut options = ReceiveOptions::default();
+    options.messages_max = messages_max;
+    options.wait = wait;
+    options.worker = "tester".to_owned();
+    options
 }
 
 impl Worker {

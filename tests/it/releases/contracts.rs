@@ -204,6 +204,14 @@ async fn openapi_document_keeps_the_released_definitions() {
     // The pattern of an instance id has gained a colon, so it still accepts every released id.
     let narrower = |line: &String| line.replace("^[A-Za-z0-9._:-]+$", "^[A-Za-z0-9._-]+$");
     current.extend(current.iter().map(narrower).collect::<Listing>());
+    // A queue has no endpoint. A request with one is still accepted.
+    let required = [
+        r#"/components/schemas/NewSubscriptionBody requires ["name","topic","endpoint"]"#,
+        r#"components schemas NewSubscriptionBody required[] = "endpoint""#,
+    ];
+    if current.contains(&required[0].replace(r#","endpoint""#, "")) {
+        current.extend(required.map(str::to_owned));
+    }
     Contract::read("openapi.txt").assert_kept_by(&current);
 }
 

@@ -2,6 +2,7 @@
 
 /// How the messages of a subscription reach the application.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum DeliveryMode {
     /// A node sends them to an HTTP endpoint.
     #[default]

@@ -12,6 +12,7 @@ pub(crate) const MILLIS: &str = "_ms";
 
 /// Why settings have no exact form.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum SpellingError {
     #[error("{name} cannot be {value:?}: {expected}")]
     Unit {

@@ -7,6 +7,7 @@ const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
 /// What a value should have been.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum UnitError {
     #[error("expected a time such as 250ms, 10s, 5m, 2h or 1d")]
     Duration,

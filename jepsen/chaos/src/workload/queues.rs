@@ -125,12 +125,10 @@ impl Worker {
     }
 
     async fn receive(&self) -> Vec<LeasedMessage> {
-        let options = ReceiveOptions {
-            messages_max: 10,
-            wait: LEASE / 4,
-            worker: format!("worker-{}", self.log.number()),
-            ..ReceiveOptions::default()
-        };
+        let mut options = ReceiveOptions::default();
+        options.messages_max = 10;
+        options.wait = LEASE / 4;
+        options.worker = format!("worker-{}", self.log.number());
         let pending = self.log.begin(Receive {});
         match self.queue.receive(&options).await {
             Ok(received) => {

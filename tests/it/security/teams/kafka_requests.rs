@@ -36,6 +36,9 @@ pub(super) async fn send(mut connection: Connection, kind: &str) -> Reply {
         reply = Box::pin(about_groups(to, kind)).await;
     }
     if reply.is_none() {
+        reply = Box::pin(about_share_groups(to, kind)).await;
+    }
+    if reply.is_none() {
         reply = Box::pin(about_transactions(to, kind)).await;
     }
     if reply.is_none() {
@@ -290,6 +293,45 @@ async fn about_groups(to: &mut Connection, kind: &str) -> Option<Reply> {
                 with!(wire::OffsetDeleteRequest; group_id: billing(), topics: vec![topic]),
             )
             .await
+        }
+        _ => return None,
+    })
+}
+
+async fn about_share_groups(to: &mut Connection, kind: &str) -> Option<Reply> {
+    use wire::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Group;
+    let (group, member) = (wire::GroupId(text("bravo.workers")), text("one"));
+    Some(match kind {
+        "ShareGroupHeartbeat" => {
+            let topics = Some(vec![orders()]);
+            let request = with!(wire::ShareGroupHeartbeatRequest; group_id: group, member_id: member, subscribed_topic_names: topics);
+            ask(to, 1, request).await
+        }
+        "ShareGroupDescribe" => {
+            let request = with!(wire::ShareGroupDescribeRequest; group_ids: vec![group]);
+            ask(to, 1, request).await
+        }
+        "ShareFetch" => {
+            let request =
+                with!(wire::ShareFetchRequest; group_id: Some(group), member_id: Some(member));
+            ask(to, 1, request).await
+        }
+        "ShareAcknowledge" => {
+            let request = with!(wire::ShareAcknowledgeRequest; group_id: Some(group), member_id: Some(member), share_session_epoch: 1);
+            ask(to, 1, request).await
+        }
+        "DescribeShareGroupOffsets" => {
+            let groups = vec![with!(Group; group_id: group, topics: None)];
+            let request = with!(wire::DescribeShareGroupOffsetsRequest; groups: groups);
+            ask(to, 0, request).await
+        }
+        "AlterShareGroupOffsets" => {
+            let request = with!(wire::AlterShareGroupOffsetsRequest; group_id: group);
+            ask(to, 0, request).await
+        }
+        "DeleteShareGroupOffsets" => {
+            let request = with!(wire::DeleteShareGroupOffsetsRequest; group_id: group);
+            ask(to, 0, request).await
         }
         _ => return None,
     })

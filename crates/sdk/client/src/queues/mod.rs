@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use flotilla_protocol::limits::{QUEUE_CALL_MS_MAX, QUEUE_WAIT_MS_MAX};
 use flotilla_protocol::v1;
-use flotilla_types::WorkName;
+use flotilla_types::{ErrorCode, WorkName};
 use tokio::time::Instant;
 
 pub use self::description::{QueueDescription, QueueLease, QueueWorker};
@@ -33,6 +33,7 @@ pub struct Queue {
 
 /// What a worker asks for.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct ReceiveOptions {
     /// 1 to 1,000; default 1. All leases start at once, so ask only for what the worker finishes within one lease.
     pub messages_max: u32,
@@ -90,7 +91,8 @@ impl Queue {
             queue: self.name.to_string(),
             settlements: settlements.iter().map(Settlement::to_message).collect(),
         };
-        let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+        let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await;
+        let response = response.map_err(|error| self.explain(error, settlements))?;
         Ok(response.outcomes().map(SettlementOutcome::read).collect())
     }
 
@@ -126,10 +128,21 @@ impl Queue {
                 settlements: settlements.iter().map(Settlement::to_message).collect(),
             }
         });
-        Received::read(
-            self.core
-                .call_waiting(left(), RESPONSE_TIMEOUT, call)
-                .await?,
-        )
+        let response = self.core.call_waiting(left(), RESPONSE_TIMEOUT, call).await;
+        Received::read(response.map_err(|error| self.explain(error, settlements))?)
+    }
+
+    /// Any attempt may have stored the settlements. The last one is usually cut short, and then does not name a cause.
+    fn explain(&self, mut error: ClientError, settlements: &[Settlement]) -> ClientError {
+        if let ClientError::GaveUp { definite, last, .. } = &mut error {
+            *definite = settlements.is_empty() || last.exceeded_quota().is_some();
+            if last.code == ErrorCode::Timeout {
+                let name = &self.name;
+                last.message = format!(
+                    "queue {name} has not responded in time: `flotilla subscription describe {name}` shows what it waits for"
+                );
+            }
+        }
+        error
     }
 }

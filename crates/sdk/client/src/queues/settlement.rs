@@ -108,8 +108,8 @@ impl SettlementOutcome {
         match self {
             Self::Settled | Self::AlreadyFinished => None,
             Self::Stale => Some(
-                "the lease has ended: it has expired, was settled before, or was lost with a node. For long work, renew the \
-                 lease or raise attempt_timeout_ms",
+                "the lease has ended: it has expired, was settled before, or was lost with a node or a rewind. For long \
+                 work, renew the lease or raise attempt_timeout_ms",
             ),
             Self::Invalid => Some(
                 "this queue has not issued the receipt: use the receipt of a received message, unchanged",

@@ -77,12 +77,10 @@ pub(super) async fn receive(
 ) -> Result<Exit, CommandError> {
     let name = &args.name;
     let queue = client.queue(name.clone());
-    let options = ReceiveOptions {
-        messages_max: args.max,
-        wait: args.wait,
-        worker: args.worker.unwrap_or_default(),
-        ..ReceiveOptions::default()
-    };
+    let mut options = ReceiveOptions::default();
+    options.messages_max = args.max;
+    options.wait = args.wait;
+    options.worker = args.worker.unwrap_or_default();
     let received = queue.receive(&options).await;
     let received = received.map_err(CommandError::cluster(format!("receive from queue {name}")))?;
     if received.messages.is_empty() {

@@ -36,7 +36,15 @@ pub(crate) struct Backlog {
 pub(crate) struct Operation {
     place: MessagePlace,
     number: u64,
-    is_lease: bool,
+    purpose: Purpose,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// The filter is evaluated, or the message is sent to the endpoint.
+    Attempt,
+    Lease,
+    DeadLetter,
 }
 
 impl Operation {
@@ -207,19 +215,23 @@ impl Backlog {
 
     /// Marks a message as busy.
     pub(crate) fn begin(&mut self, place: MessagePlace) -> Operation {
-        let operation = self.next_operation(place);
-        self.busy.insert(place, operation);
-        operation
+        self.begin_for(Purpose::Attempt, place)
     }
 
     /// Like [`begin`](Self::begin), for a message that a worker holds.
     pub(crate) fn begin_lease(&mut self, place: MessagePlace) -> Operation {
-        let operation = Operation {
-            is_lease: true,
-            ..self.next_operation(place)
-        };
-        self.busy.insert(place, operation);
-        operation
+        self.begin_for(Purpose::Lease, place)
+    }
+
+    /// Like [`begin`](Self::begin), for a message that is written to the dead-letter topic.
+    pub(crate) fn begin_letter(&mut self, place: MessagePlace) -> Operation {
+        self.begin_for(Purpose::DeadLetter, place)
+    }
+
+    /// The operation that is writing the dead letter of the message.
+    pub(crate) fn pending_letter(&self, place: MessagePlace) -> Option<Operation> {
+        let operation = self.busy.get(&place).copied();
+        operation.filter(|operation| operation.purpose == Purpose::DeadLetter)
     }
 
     /// Ends an operation. Returns false if it was superseded and its outcome must be ignored.
@@ -245,7 +257,7 @@ impl Backlog {
     pub(crate) fn is_busy_briefly(&self, place: MessagePlace) -> bool {
         self.busy
             .get(&place)
-            .is_some_and(|operation| !operation.is_lease)
+            .is_some_and(|operation| operation.purpose != Purpose::Lease)
     }
 
     /// Whether a worker holds a redriven dead letter.
@@ -253,7 +265,7 @@ impl Backlog {
         let last_first = self.busy.values().rev();
         let mut letters =
             last_first.take_while(|operation| operation.place.source.origin == Origin::DeadLetters);
-        letters.any(|operation| operation.is_lease)
+        letters.any(|operation| operation.purpose == Purpose::Lease)
     }
 
     /// Number of messages that were attempted, and wait for their next attempt.
@@ -286,14 +298,16 @@ impl Backlog {
         }
     }
 
-    fn next_operation(&mut self, place: MessagePlace) -> Operation {
+    fn begin_for(&mut self, purpose: Purpose, place: MessagePlace) -> Operation {
         self.offers.remove(place);
         self.operation_count += 1;
-        Operation {
+        let operation = Operation {
             place,
             number: self.operation_count,
-            is_lease: false,
-        }
+            purpose,
+        };
+        self.busy.insert(place, operation);
+        operation
     }
 
     fn remove(&mut self, place: MessagePlace) {

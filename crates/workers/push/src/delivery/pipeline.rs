@@ -140,7 +140,7 @@ impl Delivery {
         };
         self.report.note_over_budget(place, error);
         self.dead_letters
-            .write(self.backlog.begin(place), open, message, &ended);
+            .write(self.backlog.begin_letter(place), open, message, &ended);
     }
 
     pub(super) fn on_attempted(&mut self, attempted: &Attempted) {
@@ -183,7 +183,7 @@ impl Delivery {
                 retries::schedule(place, open, &mut self.backlog, &self.reading)
             }
             NextStep::DeadLetter(open) => {
-                let operation = self.backlog.begin(place);
+                let operation = self.backlog.begin_letter(place);
                 self.dead_letters
                     .write(operation, open, &attempted.message, ended);
                 return Some(operation);

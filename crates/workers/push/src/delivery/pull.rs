@@ -5,13 +5,13 @@ use std::time::Duration;
 use flotilla_client::Timestamp;
 use flotilla_local::{QueueCall, QueueReply};
 use flotilla_protocol::limits::QUEUE_LEASES_MAX;
-use flotilla_protocol::v1;
+use flotilla_protocol::v1::{self, SettlementOutcome};
 use tokio::time::Instant;
 
 use super::Delivery;
 use crate::attempted::Attempted;
 use crate::backlog::Operation;
-use crate::leases::{LeaseEvent, Leases, Terms};
+use crate::leases::{LeaseEvent, Leases, Settled, Terms};
 use crate::reading::READ_AHEAD_BYTES_MAX;
 use crate::retries::Cause;
 
@@ -127,11 +127,18 @@ impl Delivery {
             let config = self.settings.config();
             let terms = Terms { config, now, clock };
             response.lease_ms = terms.lease_ms();
-            let (outcome, attempted) = leases.settle(settlement, &self.backlog, terms);
+            let outcome = match leases.settle(settlement, &self.backlog, terms) {
+                Settled::Ended(attempted) => {
+                    letters.extend(self.on_lease_ended(&attempted, clock));
+                    SettlementOutcome::Settled
+                }
+                Settled::AfterLetter(letter) => {
+                    letters.push(letter);
+                    SettlementOutcome::AlreadyFinished
+                }
+                Settled::With(outcome) => outcome,
+            };
             response.push_outcomes(outcome);
-            if let Some(attempted) = attempted {
-                letters.extend(self.on_lease_ended(&attempted, clock));
-            }
         }
         self.confirmations
             .add(response, reply, letters, &self.backlog);

@@ -212,7 +212,7 @@ impl Expiring {
             };
             if !unselected.contains(&offset) {
                 let message = reading.message(record, source.origin);
-                dead_letters.write(backlog.begin(place), open, &message, &ended);
+                dead_letters.write(backlog.begin_letter(place), open, &message, &ended);
             } else {
                 report.note_filtered();
                 reading.finish(place, backlog);

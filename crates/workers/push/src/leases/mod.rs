@@ -38,7 +38,7 @@ use self::receipt::{Receipt, Receipts};
 use self::receivers::{Receiver, Receivers};
 use self::table::{Lease, LeaseTable};
 use crate::attempted::Attempted;
-use crate::backlog::{Backlog, Message};
+use crate::backlog::{Backlog, Message, Operation};
 use crate::context::Context;
 use crate::limits::{QUEUE_LEASE_MS_MAX, QUEUE_LEASED_BYTES_MAX};
 use crate::pace::Pace;
@@ -66,6 +66,16 @@ pub(crate) enum LeaseEvent {
     Call(QueueCall),
     /// The messages that the previous owner has leased were read.
     Inherited(LeasedRecords),
+}
+
+/// What a settlement has done.
+pub(crate) enum Settled {
+    /// It has ended this attempt.
+    Ended(Attempted),
+    /// It has changed nothing, because the message is finished as soon as this operation has written its dead letter.
+    AfterLetter(Operation),
+    /// It has ended no attempt.
+    With(SettlementOutcome),
 }
 
 /// The time, and the configuration at that time.
@@ -244,17 +254,16 @@ impl Leases {
         }
     }
 
-    /// Returns the outcome of a settlement, and the attempt if it has ended one.
     pub(crate) fn settle(
         &mut self,
         settlement: &v1::Settlement,
         backlog: &Backlog,
         terms: Terms<'_>,
-    ) -> (SettlementOutcome, Option<Attempted>) {
+    ) -> Settled {
         let (action, reason) = (settlement.action(), settlement.reason.as_str());
         let mut lease = match self.take_lease(settlement, backlog) {
             Ok(lease) => lease,
-            Err(outcome) => return (outcome, None),
+            Err(settled) => return settled,
         };
         let (ending, counter) = match action {
             Action::Accept => (Ending::Accepted, &self.meters.accepted),
@@ -268,14 +277,11 @@ impl Leases {
             Action::Renew | Action::Unspecified => {
                 let outcome = renew(&mut lease, terms);
                 self.table.insert(lease);
-                return (outcome, None);
+                return Settled::With(outcome);
             }
         };
         counter.increment(1);
-        (
-            SettlementOutcome::Settled,
-            Some(ending.of(lease, terms.clock)),
-        )
+        Settled::Ended(ending.of(lease, terms.clock))
     }
 
     pub(crate) fn take_expired(&mut self, terms: Terms<'_>) -> Option<Attempted> {
@@ -404,10 +410,10 @@ impl Leases {
         &mut self,
         settlement: &v1::Settlement,
         backlog: &Backlog,
-    ) -> Result<Lease, SettlementOutcome> {
+    ) -> Result<Lease, Settled> {
         let Some(receipt) = self.receipts.read(&settlement.receipt) else {
             self.meters.refused.increment(1);
-            return Err(SettlementOutcome::Invalid);
+            return Err(Settled::With(SettlementOutcome::Invalid));
         };
         if let Some(lease) = self.table.take(receipt)
             && backlog.is_current(lease.operation)
@@ -416,10 +422,13 @@ impl Leases {
         }
         let finishes = matches!(settlement.action(), Action::Accept | Action::Reject);
         if finishes && backlog.ledger().is_finished(receipt.place) {
-            return Err(SettlementOutcome::AlreadyFinished);
+            return Err(Settled::With(SettlementOutcome::AlreadyFinished));
+        }
+        if finishes && let Some(letter) = backlog.pending_letter(receipt.place) {
+            return Err(Settled::AfterLetter(letter));
         }
         self.meters.refused.increment(1);
-        Err(SettlementOutcome::Stale)
+        Err(Settled::With(SettlementOutcome::Stale))
     }
 }
 

@@ -252,22 +252,21 @@ pub(crate) async fn leases(
 
 impl ReceiveQuery {
     fn read(self) -> Result<ReceiveOptions, Problem> {
-        let usual = ReceiveOptions::default();
+        let mut options = ReceiveOptions::default();
         let wait = self
             .wait
-            .map_or(Ok(usual.wait), |wait| read_duration("wait", &wait))?;
+            .map_or(Ok(options.wait), |wait| read_duration("wait", &wait))?;
         if wait > WAIT_MAX {
             return Err(Problem::invalid("wait must be at most 30s"));
         }
         if self.max == Some(0) || self.max_bytes == Some(0) {
             return Err(Problem::invalid("max and max_bytes must be numbers from 1"));
         }
-        Ok(ReceiveOptions {
-            messages_max: self.max.unwrap_or(usual.messages_max),
-            bytes_max: self.max_bytes.unwrap_or(usual.bytes_max),
-            wait,
-            worker: self.worker.unwrap_or_default(),
-        })
+        options.messages_max = self.max.unwrap_or(options.messages_max);
+        options.bytes_max = self.max_bytes.unwrap_or(options.bytes_max);
+        options.wait = wait;
+        options.worker = self.worker.unwrap_or_default();
+        Ok(options)
     }
 }
 
