@@ -299,6 +299,8 @@ async fn about_groups(to: &mut Connection, kind: &str) -> Option<Reply> {
 }
 
 async fn about_share_groups(to: &mut Connection, kind: &str) -> Option<Reply> {
+    use wire::alter_share_group_offsets_request as alter;
+    use wire::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
     use wire::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Group;
     let (group, member) = (wire::GroupId(text("bravo.workers")), text("one"));
     Some(match kind {
@@ -326,11 +328,16 @@ async fn about_share_groups(to: &mut Connection, kind: &str) -> Option<Reply> {
             ask(to, 0, request).await
         }
         "AlterShareGroupOffsets" => {
-            let request = with!(wire::AlterShareGroupOffsetsRequest; group_id: group);
+            let partitions = vec![alter::AlterShareGroupOffsetsRequestPartition::default()];
+            let topic = with!(alter::AlterShareGroupOffsetsRequestTopic; topic_name: orders(), partitions: partitions);
+            let request =
+                with!(wire::AlterShareGroupOffsetsRequest; group_id: group, topics: vec![topic]);
             ask(to, 0, request).await
         }
         "DeleteShareGroupOffsets" => {
-            let request = with!(wire::DeleteShareGroupOffsetsRequest; group_id: group);
+            let topic = with!(DeleteShareGroupOffsetsRequestTopic; topic_name: orders());
+            let request =
+                with!(wire::DeleteShareGroupOffsetsRequest; group_id: group, topics: vec![topic]);
             ask(to, 0, request).await
         }
         _ => return None,
