@@ -261,9 +261,13 @@ impl Leases {
         terms: Terms<'_>,
     ) -> Settled {
         let (action, reason) = (settlement.action(), settlement.reason.as_str());
-        let mut lease = match self.take_lease(settlement, backlog) {
-            Ok(lease) => lease,
-            Err(settled) => return settled,
+        let Some(receipt) = self.receipts.read(&settlement.receipt) else {
+            self.meters.refused.increment(1);
+            return Settled::With(SettlementOutcome::Invalid);
+        };
+        let lease = self.table.take(receipt);
+        let Some(mut lease) = lease.filter(|lease| backlog.is_current(lease.operation)) else {
+            return self.without_lease(action, receipt.place, backlog);
         };
         let (ending, counter) = match action {
             Action::Accept => (Ending::Accepted, &self.meters.accepted),
@@ -406,29 +410,16 @@ impl Leases {
         }
     }
 
-    fn take_lease(
-        &mut self,
-        settlement: &v1::Settlement,
-        backlog: &Backlog,
-    ) -> Result<Lease, Settled> {
-        let Some(receipt) = self.receipts.read(&settlement.receipt) else {
-            self.meters.refused.increment(1);
-            return Err(Settled::With(SettlementOutcome::Invalid));
-        };
-        if let Some(lease) = self.table.take(receipt)
-            && backlog.is_current(lease.operation)
-        {
-            return Ok(lease);
+    fn without_lease(&self, action: Action, place: MessagePlace, backlog: &Backlog) -> Settled {
+        let finishes = matches!(action, Action::Accept | Action::Reject);
+        if finishes && backlog.ledger().is_finished(place) {
+            return Settled::With(SettlementOutcome::AlreadyFinished);
         }
-        let finishes = matches!(settlement.action(), Action::Accept | Action::Reject);
-        if finishes && backlog.ledger().is_finished(receipt.place) {
-            return Err(Settled::With(SettlementOutcome::AlreadyFinished));
-        }
-        if finishes && let Some(letter) = backlog.pending_letter(receipt.place) {
-            return Err(Settled::AfterLetter(letter));
+        if finishes && let Some(letter) = backlog.pending_letter(place) {
+            return Settled::AfterLetter(letter);
         }
         self.meters.refused.increment(1);
-        Err(Settled::With(SettlementOutcome::Stale))
+        Settled::With(SettlementOutcome::Stale)
     }
 }
 
