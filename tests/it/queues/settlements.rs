@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use flotilla_client::SettlementOutcome::{AlreadyFinished, Invalid, Settled, Stale};
 use flotilla_client::admin::{RedriveOptions, SubscriptionRequest};
-use flotilla_client::{Client, ErrorCode, Offset, Settlement};
+use flotilla_client::{ErrorCode, ErrorReason, Offset, Settlement};
 use flotilla_harness::condition::until;
 use flotilla_harness::endpoint::Endpoint;
+use flotilla_harness::http::{HttpRequest, ask};
 use flotilla_harness::phase::phase;
 use tokio::task::JoinSet;
 
 use super::worker::{Worker, options, publish_jobs};
 use crate::push::delivery::{TIMEOUT, handle, read, start_cluster, wait_for_state, work};
-use crate::support::interfaces::{header, value};
+use crate::support::interfaces::{assert_problem, header, value};
 use crate::support::topics::{FIRST, create, name};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -217,19 +218,21 @@ async fn waiting_calls_are_limited_and_those_that_disappear_get_no_message() {
         }
     }
     waiting(1_000).await;
-    // A client repeats a refused call until its deadline.
-    let mut impatient = cluster.client_config();
-    impatient.deadline = Duration::from_secs(3);
-    let queue = Client::connect(impatient)
+    let refused = worker
+        .queue
+        .receive(&options(1, TIMEOUT))
         .await
-        .unwrap()
-        .queue(work("work"));
-    let refused = queue.receive(&options(1, Duration::ZERO)).await;
-    let refused = format!("{refused:?}");
+        .unwrap_err();
+    assert_eq!(refused.reason(), Some(ErrorReason::TooManyReceivers));
+    let request = HttpRequest::post("/v1/subscriptions/work/receive", "");
+    let refused = ask(&cluster.nodes()[0].http_address(), &request)
+        .await
+        .unwrap();
+    assert_problem(&refused, 503, "OVERLOADED");
     assert!(
-        refused.contains("1000 calls already wait")
-            || refused.contains("has not responded in time"),
-        "{refused}"
+        refused.json()["detail"]
+            .to_string()
+            .contains("1000 calls already wait")
     );
 
     calls.shutdown().await;

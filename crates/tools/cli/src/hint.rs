@@ -23,6 +23,7 @@ pub(crate) const fn of_reason(reason: ErrorReason) -> Option<&'static str> {
             Some("the reason is CLUSTER_STANDBY; `standby status` shows the state of this cluster")
         }
         ErrorReason::AdministratorOnly => Some("use the key of an administrator"),
+        ErrorReason::TooManyReceivers => Some("`subscription leases` shows the workers that wait"),
         ErrorReason::ArchiveUnavailable => Some("`archive status` shows the state of the archive"),
         _ => None,
     }

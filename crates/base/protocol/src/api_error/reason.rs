@@ -33,6 +33,8 @@ pub enum ErrorReason {
     ClusterRetired,
     /// With `ConfigInvalid`: the cluster is a standby that has not been promoted.
     ClusterStandby,
+    /// With `Overloaded`: too many calls wait for the messages of a queue. The client does not retry, which would add to them.
+    TooManyReceivers,
 }
 
 impl ErrorReason {
@@ -51,6 +53,7 @@ impl ErrorReason {
         Self::WrongAdvertisedAddress,
         Self::ClusterRetired,
         Self::ClusterStandby,
+        Self::TooManyReceivers,
     ];
 
     /// The reason as text, as sent and printed.
@@ -70,6 +73,7 @@ impl ErrorReason {
             Self::WrongAdvertisedAddress => "WRONG_ADVERTISED_ADDRESS",
             Self::ClusterRetired => "CLUSTER_RETIRED",
             Self::ClusterStandby => "CLUSTER_STANDBY",
+            Self::TooManyReceivers => "TOO_MANY_RECEIVERS",
         }
     }
 

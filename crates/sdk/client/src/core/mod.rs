@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::v1::IsolationLevel;
-use flotilla_protocol::{ApiError, Rpc, WireMessage};
+use flotilla_protocol::{ApiError, ErrorReason, Rpc, WireMessage};
 use flotilla_types::ErrorCode;
 use futures::future::BoxFuture;
 use tokio::time::{self, Instant};
@@ -308,7 +308,8 @@ impl Core {
                     Err(error) => error,
                 };
                 let may_repeat = repeat == Repeat::Always || error.code.is_definite();
-                if !error.code.is_retryable() || !may_repeat {
+                let is_crowded = error.reason() == Some(ErrorReason::TooManyReceivers);
+                if !error.code.is_retryable() || !may_repeat || is_crowded {
                     return Err(error.into());
                 }
                 has_timed_out |= error.code == ErrorCode::Timeout;

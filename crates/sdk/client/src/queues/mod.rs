@@ -16,6 +16,7 @@ pub use self::description::{QueueDescription, QueueLease, QueueWorker};
 pub use self::message::{LeasedMessage, Received};
 pub use self::settlement::{Settlement, SettlementOutcome};
 use crate::core::{Call, Core};
+use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{ClientError, deadline};
 
 /// How long a node may take apart from waiting for messages. It waits for a queue that moves to another node.
@@ -128,14 +129,18 @@ impl Queue {
                 settlements: settlements.iter().map(Settlement::to_message).collect(),
             }
         });
+        let indefinite = IndefiniteAttempts::default();
+        let call = call.tracked_by(&indefinite);
         let response = self.core.call_waiting(left(), RESPONSE_TIMEOUT, call).await;
+        let response = response.map_err(|error| indefinite.resolve(error));
         Received::read(response.map_err(|error| self.explain(error, settlements))?)
     }
 
-    /// Any attempt may have stored the settlements. The last one is usually cut short, and then does not name a cause.
+    /// A node that loses the queue may have stored the settlements, although its error is definite. An attempt that was cut
+    /// short names only the node, which is rarely the cause.
     fn explain(&self, mut error: ClientError, settlements: &[Settlement]) -> ClientError {
         if let ClientError::GaveUp { definite, last, .. } = &mut error {
-            *definite = settlements.is_empty() || last.exceeded_quota().is_some();
+            *definite &= settlements.is_empty() || last.exceeded_quota().is_some();
             if last.code == ErrorCode::Timeout {
                 let name = &self.name;
                 last.message = format!(

@@ -13,7 +13,7 @@ use crate::tests::fake_cluster::{FakeCluster, FetchFault, partition, topic};
 use crate::tests::fake_groups::GROUP;
 use crate::{
     Client, ClientConfig, ClientError, ConsumerConfig, ErrorCode, GroupConfig, GroupId, OffsetSpec,
-    ProducerConfig, ProducerRecord, Subscription,
+    ProducerConfig, ProducerRecord, Settlement, Subscription, WorkName,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -104,6 +104,22 @@ async fn an_administrative_call_to_silent_nodes_ends_at_the_deadline() {
     let error = client.admin().list_topics().await.unwrap_err();
     assert_gave_up(&error, began);
     assert!(began.elapsed() >= TIMEOUT);
+}
+
+#[tokio::test]
+async fn settlement_for_silent_nodes_may_be_stored() {
+    let mut nodes = Freezable::start().await;
+    let queue = nodes.client().await.queue(WorkName::parse("work").unwrap());
+    nodes.freeze().await;
+    let began = Instant::now();
+    let error = queue
+        .settle(&[Settlement::accept("receipt")])
+        .await
+        .unwrap_err();
+    assert_gave_up(&error, began);
+    assert!(!error.is_definite());
+    let message = &error.api_error().unwrap().message;
+    assert!(message.contains("subscription describe work"), "{message}");
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_local::{Demand, QueueReply};
-use flotilla_protocol::{ApiError, v1};
+use flotilla_protocol::{ApiError, ErrorReason, v1};
 use flotilla_types::ErrorCode;
 use tokio::time::Instant;
 
@@ -44,10 +44,10 @@ impl Receivers {
             let message = format!(
                 "{QUEUE_RECEIVERS_MAX} calls already wait for the messages of this queue: use fewer, with more messages in each"
             );
+            let refusal = ApiError::new(ErrorCode::Overloaded, message)
+                .with_reason(ErrorReason::TooManyReceivers);
             // Fails if the worker has gone.
-            let _ = receiver
-                .reply
-                .send(Err(ApiError::new(ErrorCode::Overloaded, message)));
+            let _ = receiver.reply.send(Err(refusal));
             return;
         }
         self.arrivals += 1;
