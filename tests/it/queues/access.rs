@@ -6,7 +6,7 @@ use flotilla_client::ErrorCode;
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 
-use super::share_groups::Member;
+use super::share_groups::{ACCEPT, Member};
 use super::worker::{Worker, new_queue, options, publish_jobs};
 use crate::kafka::security::plain;
 use crate::push::delivery::{TIMEOUT, describe, work};
@@ -34,10 +34,8 @@ async fn workers_need_the_queue_and_its_topic_at_each_call() {
         .create_subscription(new_queue("work", &[]))
         .await
         .unwrap();
-    let (first, second) = (
-        admin.create_key("first").await.unwrap(),
-        admin.create_key("second").await.unwrap(),
-    );
+    let first = admin.create_key("first").await.unwrap();
+    let second = admin.create_key("second").await.unwrap();
     let team = guarded.client(&first).await.unwrap();
     let worker = Worker {
         queue: team.queue(work("work")),
@@ -125,4 +123,16 @@ async fn workers_need_the_queue_and_its_topic_at_each_call() {
     phase("a call that was waiting does not get the message either");
     let refused = waiting.await.unwrap().unwrap_err();
     assert_eq!(refused.code(), ErrorCode::PermissionDenied);
+
+    phase("an open share session loses its rights too");
+    change(&[], &["key:second consume topic:jobs"]).await;
+    assert_eq!(
+        member.acknowledge(1, 1, &[ACCEPT]).await,
+        TOPIC_AUTHORIZATION_FAILED
+    );
+    publish_jobs(&operator, &["c1"]).await;
+    let fetched = member.fetch().await;
+    let partition = &fetched.responses[0].partitions[0];
+    assert_ne!(partition.error_code, 0, "{fetched:?}");
+    assert!(partition.acquired_records.is_empty(), "{fetched:?}");
 }

@@ -11,7 +11,7 @@ use crate::kafka::protocol::{Connection, start, text, topic_name};
 use crate::push::delivery::{TIMEOUT, describe, read};
 use crate::support::topics::{create, name};
 
-const ACCEPT: i8 = 1;
+pub(super) const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
 const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
@@ -56,7 +56,7 @@ impl Member {
         self.connection.ask(1, &request).await
     }
 
-    async fn fetch(&mut self) -> wire::ShareFetchResponse {
+    pub(super) async fn fetch(&mut self) -> wire::ShareFetchResponse {
         let topic = share_fetch_request::FetchTopic::default()
             .with_topic_id(self.topic.topic_id)
             .with_partitions(vec![share_fetch_request::FetchPartition::default()]);
