@@ -11,10 +11,8 @@ use crate::support::interfaces::assert_problem;
 #[tokio::test(flavor = "multi_thread")]
 async fn http_and_the_command_line_share_a_queue_from_a_topics_file() {
     let cluster = Cluster::start(1).await;
-    let (address, bootstrap) = (
-        cluster.nodes()[0].http_address(),
-        cluster.bootstrap_argument(),
-    );
+    let address = cluster.nodes()[0].http_address();
+    let bootstrap = cluster.bootstrap_argument();
     let run = async |arguments: &[&str]| flotilla(&[arguments, &[&bootstrap]].concat(), "").await;
     let post = async |path: &str, body: Value| {
         let request = HttpRequest::post(format!("/v1/subscriptions{path}"), body.to_string());

@@ -157,7 +157,8 @@ pub(crate) fn choose_partition<'a>(
         }
         // The size is an estimate, so the limit of a record is left to the node.
         if publication.bytes() > BATCH_BYTES_MAX {
-            let (bytes, bytes_max) = (publication.bytes(), BATCH_BYTES_MAX);
+            let bytes = publication.bytes();
+            let bytes_max = BATCH_BYTES_MAX;
             return Err(BatchError::TooLarge { bytes, bytes_max }.into());
         }
         let (topic, partition) = (&publication.record.topic, publication.record.partition);

@@ -201,7 +201,8 @@ impl Report {
     }
 
     pub(crate) fn note_attempt(&mut self, attempted: &Attempted) {
-        let (place, ended) = (attempted.operation.place(), &attempted.ended);
+        let place = attempted.operation.place();
+        let ended = &attempted.ended;
         match (ended.status, ended.verdict) {
             (Some(200..300), _) | (None, Verdict::Done) => self.delivered += 1,
             _ => self.refused += 1,

@@ -302,7 +302,8 @@ async fn about_share_groups(to: &mut Connection, kind: &str) -> Option<Reply> {
     use wire::alter_share_group_offsets_request as alter;
     use wire::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
     use wire::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as Group;
-    let (group, member) = (wire::GroupId(text("bravo.workers")), text("one"));
+    let group = wire::GroupId(text("bravo.workers"));
+    let member = text("one");
     Some(match kind {
         "ShareGroupHeartbeat" => {
             let topics = Some(vec![orders()]);

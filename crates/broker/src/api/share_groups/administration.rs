@@ -83,10 +83,8 @@ impl LocalCall for internal::MoveShareQueueRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &*service.node;
-        let (group, topic) = (
-            GroupId::parse(&self.group_id)?,
-            TopicName::parse(&self.topic)?,
-        );
+        let group = GroupId::parse(&self.group_id)?;
+        let topic = TopicName::parse(&self.topic)?;
         let mut outcome = internal::KafkaOutcome::default();
         if !node.may(
             origin.caller(),

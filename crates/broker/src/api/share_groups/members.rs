@@ -216,8 +216,10 @@ mod tests {
 
     #[test]
     fn a_full_group_has_room_again_when_sessions_end() {
-        let (members, group) = (Members::default(), GroupId::parse("workers").unwrap());
-        let (start, timeout) = (Instant::now(), Duration::from_secs(45));
+        let members = Members::default();
+        let group = GroupId::parse("workers").unwrap();
+        let start = Instant::now();
+        let timeout = Duration::from_secs(45);
         let note = |number: usize, now| {
             let member = internal::ShareMember {
                 member_id: number.to_string(),

@@ -128,7 +128,8 @@ mod tests {
         offset: u64,
         after_event: Option<u64>,
     ) -> MessagePlace {
-        let (partition, offset) = (PartitionIndex::new(partition), Offset::new(offset));
+        let partition = PartitionIndex::new(partition);
+        let offset = Offset::new(offset);
         let source = Source {
             origin: Origin::Topic,
             partition,

@@ -83,7 +83,8 @@ impl Delivery {
         if self.leases.is_some() {
             return self.backlog.offer(place, &message);
         }
-        let (operation, attempt) = (self.backlog.begin(place), open.sent_count() + 1);
+        let operation = self.backlog.begin(place);
+        let attempt = open.sent_count() + 1;
         let recipient = self.settings.recipient();
         self.attempts
             .start(operation, message, attempt, recipient, &mut self.throttle);

@@ -117,7 +117,8 @@ impl Delivery {
     }
 
     fn settle(&mut self, settlements: &[v1::Settlement], reply: QueueReply<v1::SettleResponse>) {
-        let (now, clock) = (Instant::now(), self.context.now());
+        let now = Instant::now();
+        let clock = self.context.now();
         let mut response = v1::SettleResponse::default();
         let mut letters = Vec::new();
         for settlement in settlements {

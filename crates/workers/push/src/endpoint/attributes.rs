@@ -28,7 +28,9 @@ impl MessageIds {
 
 /// The id that follows from the position of a message. Messages from before the upgrade from the first release have no suffix.
 pub(crate) fn position_id(record: &ConsumerRecord, suffix: Option<IdSuffix>) -> String {
-    let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
+    let topic = &record.topic;
+    let partition = record.partition;
+    let offset = record.offset;
     match suffix {
         Some(suffix) => format!("{topic}/{partition}/{offset}/{suffix}"),
         None => format!("{topic}/{partition}/{offset}"),

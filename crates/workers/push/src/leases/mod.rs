@@ -260,7 +260,8 @@ impl Leases {
         backlog: &Backlog,
         terms: Terms<'_>,
     ) -> Settled {
-        let (action, reason) = (settlement.action(), settlement.reason.as_str());
+        let action = settlement.action();
+        let reason = settlement.reason.as_str();
         let Some(receipt) = self.receipts.read(&settlement.receipt) else {
             self.meters.refused.increment(1);
             return Settled::With(SettlementOutcome::Invalid);

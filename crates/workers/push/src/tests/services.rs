@@ -161,7 +161,8 @@ impl Services {
             let request = request.clone();
             async move {
                 let start = start?;
-                let (topic, partition) = (&request.topic, request.partition);
+                let topic = &request.topic;
+                let partition = request.partition;
                 let mut published = cluster.published.subscribe();
                 if request.follow && cluster.read(topic, partition, start).batches.is_empty() {
                     let wait = Duration::from_millis(request.max_wait_ms.into());

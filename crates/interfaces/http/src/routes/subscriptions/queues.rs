@@ -151,7 +151,8 @@ pub(crate) async fn receive(
     InBodyIfAny(body): InBodyIfAny<SettlementsBody>,
 ) -> Result<Response, Problem> {
     let queue = caller.client.queue(work_name(&name)?);
-    let (options, settlements) = (query.read()?, body.read()?);
+    let options = query.read()?;
+    let settlements = body.read()?;
     let receiving = async {
         if settlements.is_empty() {
             queue.receive(&options).await

@@ -199,7 +199,8 @@ async fn positions_in(
         queue: queue.queue.clone(),
     };
     let described = share_groups::call(client, &request).await?;
-    let (admin, topic) = (client.admin(), parse_name(&queue.topic)?);
+    let admin = client.admin();
+    let topic = parse_name(&queue.topic)?;
     let ends = admin
         .list_available_offsets(&topic, OffsetSpec::Latest)
         .await?;
