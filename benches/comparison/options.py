@@ -30,7 +30,7 @@ class Options:
     idle_replicas: int = 10_000
     idle_seconds: float = 10
     queue_records: int = 500_000
-    queue_single_records: int = 20_000
+    queue_single_records: int = 4_000
     push_records: int = 100_000
     jobs: int = 1_000_000
     node_kills: int = 6
