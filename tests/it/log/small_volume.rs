@@ -36,13 +36,14 @@ async fn deleting_a_topic_makes_room_on_a_full_volume() {
 
     phase("fill the volume with records, and delete their topic");
     create(&client, &large, 1, 1).await;
-    fill(&client, &large).await;
+    let taken = fill(&client, &large).await;
+    assert!(taken > 60, "{taken} MB were taken");
     client.admin().delete_topic(&large).await.unwrap();
     wait_for_room(&client, &small).await;
 
     phase("fill it again, and let another program take the rest");
     create(&client, &large, 1, 1).await;
-    fill(&client, &large).await;
+    fill_again(&client, &large).await;
     take_the_rest(&data_dir.join("of-another-program"));
 
     phase("it starts, changes topics and deletes them");
@@ -58,23 +59,23 @@ async fn deleting_a_topic_makes_room_on_a_full_volume() {
     wait_for_room(&client, &small).await;
 }
 
-/// Writes until the volume has taken 60 megabytes, and refuses more. Space can still become free after a first refusal.
-async fn fill(client: &Client, topic: &TopicName) {
+/// Writes records of one megabyte until one is refused, and returns the number of stored megabytes.
+async fn fill(client: &Client, topic: &TopicName) -> u32 {
+    for megabyte in 0..2 * MEBIBYTES {
+        if write_megabyte(client, topic).await.is_err() {
+            return megabyte;
+        }
+    }
+    panic!("the volume takes more than it has room for");
+}
+
+/// The space of a deleted topic can still become free after a first refusal.
+async fn fill_again(client: &Client, topic: &TopicName) {
     let mut taken = 0;
-    until(
-        "the volume has taken 60 MB and is full",
-        TIMEOUT,
-        async || {
-            while write_megabyte(client, topic).await.is_ok() {
-                taken += 1;
-                assert!(
-                    taken < 2 * MEBIBYTES,
-                    "the volume takes more than it has room for"
-                );
-            }
-            (taken > 60).then_some(())
-        },
-    )
+    until("the volume has taken 60 MB again", TIMEOUT, async || {
+        taken += fill(client, topic).await;
+        (taken > 60).then_some(())
+    })
     .await;
 }
 
