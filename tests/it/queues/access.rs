@@ -93,7 +93,12 @@ async fn workers_need_the_queue_and_its_topic_at_each_call() {
     change(&["key:first deny-consume group:workers.jobs"], &[]).await;
     assert_eq!(refusal("workers.jobs").await, ErrorCode::PermissionDenied);
     let queue = team.queue(work("work"));
-    let waiting = tokio::spawn(async move { queue.receive(&options(1, TIMEOUT)).await });
+    let renewal = [message.renew()];
+    let waiting = tokio::spawn(async move {
+        queue
+            .settle_and_receive(&renewal, &options(1, TIMEOUT))
+            .await
+    });
     until("the call waits", TIMEOUT, async || {
         let workers = operator.queue(work("work")).describe().await.ok()?.workers;
         (workers.iter().any(|worker| worker.waiting_calls > 0)).then_some(())
@@ -123,6 +128,7 @@ async fn workers_need_the_queue_and_its_topic_at_each_call() {
     phase("a call that was waiting does not get the message either");
     let refused = waiting.await.unwrap().unwrap_err();
     assert_eq!(refused.code(), ErrorCode::PermissionDenied);
+    assert!(!refused.is_definite(), "its renewal was applied");
 
     phase("an open share session loses its rights too");
     change(&[], &["key:second consume topic:jobs"]).await;

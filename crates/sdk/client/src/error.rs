@@ -26,7 +26,7 @@ pub enum ClientError {
         #[source]
         last: ApiError,
     },
-    /// A node refused a batch after an earlier attempt that may have been applied.
+    /// A node refused a request after an earlier attempt that may have been applied.
     #[error("a retry was refused, but an earlier attempt may have been applied")]
     Doubtful {
         #[source]
@@ -126,6 +126,14 @@ impl ClientError {
             Some(error) => error.clone(),
             None => ApiError::new(self.code(), self.to_string()),
         }
+    }
+
+    /// The error of a request whose last attempt has ended with `last`. `may_be_applied` covers the earlier attempts.
+    pub(crate) fn of_last_attempt(last: ApiError, may_be_applied: bool) -> Self {
+        if may_be_applied && last.code.is_definite() {
+            return Self::Doubtful { last };
+        }
+        Self::Api(last)
     }
 
     /// A node's response does not conform to the API.

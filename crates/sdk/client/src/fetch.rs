@@ -139,7 +139,7 @@ async fn look(
     let Some(replica) = options.replica else {
         let timeout = core.config.attempt_timeout;
         return core
-            .send_with_retries(core.deadline(), timeout, Repeat::Always, send)
+            .send_with_retries(core.deadline(), timeout, Repeat::ReadOnly, send)
             .await;
     };
     let deadline = core.deadline();

@@ -71,7 +71,6 @@ mod error;
 mod fetch;
 mod groups;
 mod identity;
-mod indefinite_attempts;
 #[cfg(feature = "internal")]
 #[doc(hidden)]
 pub mod internal;

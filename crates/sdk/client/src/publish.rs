@@ -19,7 +19,6 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 
 use crate::core::{Call, Core, Repeat};
-use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{ClientError, MESSAGE_ID_HEADER, ProducerRecord};
 
 /// Maximum overhead of a batch, and of a record and a header in addition to the size that [`ProducerRecord`]
@@ -254,7 +253,6 @@ pub(crate) async fn send(
         records: records.collect(),
     };
     let deadline = core.deadline();
-    let indefinite = IndefiniteAttempts::default();
     let call = Call::per_attempt(|timeout| {
         let timeout_ms = timeout.as_millis().clamp(1, PRODUCE_TIMEOUT_MS_MAX.into());
         v1::ProduceRequest {
@@ -266,9 +264,7 @@ pub(crate) async fn send(
             ..v1::ProduceRequest::default()
         }
     });
-    let call = call.tracked_by(&indefinite);
-    let response = core.call_until(deadline, repeat, call).await;
-    response.map_err(|error| indefinite.resolve(error))
+    core.call_until(deadline, repeat, call).await
 }
 
 fn published(response: &v1::ProduceResponse, partition: PartitionIndex, position: u32) -> Outcome {

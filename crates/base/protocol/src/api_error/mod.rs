@@ -99,6 +99,12 @@ impl ApiError {
         self.reason
     }
 
+    /// Whether a client sends the request again by itself, if that is safe. A caller can retry every retryable error later.
+    pub fn is_retried_automatically(&self) -> bool {
+        // A retry would add to the calls that wait.
+        self.code.is_retryable() && self.reason != Some(ErrorReason::TooManyReceivers)
+    }
+
     #[must_use]
     pub fn with_refused_records(mut self, refused: Vec<RefusedRecord>) -> Self {
         self.refused_records = refused.into();

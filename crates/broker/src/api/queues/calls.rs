@@ -99,6 +99,10 @@ impl OwnerCall for v1::ReceiveRequest {
         &self.queue
     }
 
+    fn has_settlements(&self) -> bool {
+        !self.settlements.is_empty()
+    }
+
     fn wait(&self) -> Duration {
         Duration::from_millis(self.max_wait_ms.into())
     }
@@ -228,6 +232,10 @@ impl OwnerCall for v1::SettleRequest {
 
     fn queue(&self) -> &str {
         &self.queue
+    }
+
+    fn has_settlements(&self) -> bool {
+        !self.settlements.is_empty()
     }
 
     async fn handle_here(self, queue: &LocalQueue) -> Result<Self::Response, ApiError> {

@@ -29,6 +29,11 @@ pub(super) trait OwnerCall:
 
     fn queue(&self) -> &str;
 
+    /// If so, an error is definite only if no attempt can have stored them.
+    fn has_settlements(&self) -> bool {
+        false
+    }
+
     /// How long the call may wait for messages.
     fn wait(&self) -> Duration {
         Duration::ZERO
@@ -47,6 +52,8 @@ pub(super) trait OwnerCall:
 pub(super) struct LocalQueue {
     name: WorkName,
     calls: mpsc::Sender<QueueCall>,
+    /// The error if the queue stops while it has the call.
+    lost: fn(&WorkName) -> ApiError,
 }
 
 impl LocalQueue {
@@ -57,7 +64,7 @@ impl LocalQueue {
         let (reply, replied) = oneshot::channel();
         let sent = self.calls.send(call(reply)).await;
         sent.map_err(|_| no_owner(&self.name))?;
-        replied.await.map_err(|_| no_owner(&self.name))?
+        replied.await.map_err(|_| (self.lost)(&self.name))?
     }
 }
 
@@ -68,19 +75,43 @@ pub(super) async fn at_owner<C: OwnerCall>(
     origin: &Origin,
 ) -> Result<C::Response, ApiError> {
     let name = WorkName::parse(call.queue())?;
+    let mut may_be_stored = false;
+    match repeat(service, &name, call, origin, &mut may_be_stored).await {
+        Err(error) if may_be_stored && error.code.is_definite() => {
+            let message = format!("the settlements may have been stored, but then: {error}");
+            Err(ApiError::new(ErrorCode::ResultUnknown, message))
+        }
+        result => result,
+    }
+}
+
+/// Returns the result of the last attempt. Sets `may_be_stored` if any attempt may have stored settlements.
+async fn repeat<C: OwnerCall>(
+    service: &QueueService,
+    name: &WorkName,
+    call: &C,
+    origin: &Origin,
+    may_be_stored: &mut bool,
+) -> Result<C::Response, ApiError> {
     let began = Instant::now();
     let deadline = began + call.wait() + Duration::from_millis(QUEUE_CALL_MS_MAX.into());
     let mut waited = Duration::ZERO;
     loop {
-        service.allow(&name, C::ACTION, origin).await?;
+        service.allow(name, C::ACTION, origin).await?;
         let mut remaining = call.clone();
         remaining.note_waited(waited);
         let attempted = tokio::select! {
             biased;
-            attempted = timeout_at(deadline, attempt(service, &name, remaining, origin, deadline)) => attempted,
-            () = service.node.stop.cancelled() => return Err(shutting_down()),
+            attempted = timeout_at(deadline, attempt(service, name, remaining, origin, deadline)) => attempted,
+            () = service.node.stop.cancelled() => {
+                *may_be_stored |= call.has_settlements();
+                return Err(shutting_down());
+            }
         };
-        match attempted.unwrap_or_else(|_| Err(not_in_time(&name))) {
+        let result = attempted.unwrap_or_else(|_| Err(not_in_time(name)));
+        let is_refused = result.as_ref().is_err_and(|error| error.code.is_definite());
+        *may_be_stored |= call.has_settlements() && !is_refused;
+        match result {
             // The node that has forwarded a call repeats it itself.
             Err(error)
                 if has_moved(&error)
@@ -92,7 +123,7 @@ pub(super) async fn at_owner<C: OwnerCall>(
             }
             // A right can be revoked while the call waits. Its leases then expire.
             Ok(response) if !call.wait().is_zero() => {
-                service.allow(&name, C::ACTION, origin).await?;
+                service.allow(name, C::ACTION, origin).await?;
                 return Ok(response);
             }
             result => return result,
@@ -108,9 +139,14 @@ async fn attempt<C: OwnerCall>(
     deadline: Instant,
 ) -> Result<C::Response, ApiError> {
     let node = &service.node;
+    let lost = if call.has_settlements() {
+        lost_during_settlement
+    } else {
+        no_owner
+    };
     if let Some(calls) = service.local.sender(name) {
         let name = name.clone();
-        return call.handle_here(&LocalQueue { name, calls }).await;
+        return call.handle_here(&LocalQueue { name, calls, lost }).await;
     }
     if origin.is_node() {
         return Err(no_owner(name));
@@ -123,7 +159,7 @@ async fn attempt<C: OwnerCall>(
         // A node that hangs does not close its connections.
         () = node.raft.until_silent(owner) => {
             node.peers.forget(owner);
-            Err(no_owner(name))
+            Err(lost(name))
         }
     };
     if forwarded.as_ref().is_err_and(has_moved) {
@@ -142,9 +178,11 @@ async fn forward<C: OwnerCall>(
     let peers = &service.node.peers;
     let channel = peers.channel(owner).await?;
     let timeout = deadline.saturating_duration_since(Instant::now());
+    let has_settlements = call.has_settlements();
     service.node.meters.forwarded.increment(1);
     match call_peer(channel, origin.forward(call, peers.cluster(), timeout)).await {
         Ok(response) => Ok(response.into_inner()),
+        Err(status) if has_settlements => Err(peers.failed(owner, &status)),
         Err(status) => Err(peers.failed_to_read(owner, &status)),
     }
 }
@@ -152,7 +190,7 @@ async fn forward<C: OwnerCall>(
 fn has_moved(error: &ApiError) -> bool {
     matches!(
         error.code,
-        ErrorCode::LeaderNotAvailable | ErrorCode::ShuttingDown
+        ErrorCode::LeaderNotAvailable | ErrorCode::ResultUnknown | ErrorCode::ShuttingDown
     )
 }
 
@@ -161,6 +199,13 @@ fn no_owner(queue: &WorkName) -> ApiError {
         "no node delivers queue {queue} at the moment: retry, and run `flotilla doctor` if it stays so"
     );
     ApiError::new(ErrorCode::LeaderNotAvailable, message)
+}
+
+fn lost_during_settlement(queue: &WorkName) -> ApiError {
+    let message = format!(
+        "the node that delivered queue {queue} has lost it, and may have stored the settlements: repeat the call"
+    );
+    ApiError::new(ErrorCode::ResultUnknown, message)
 }
 
 fn not_in_time(queue: &WorkName) -> ApiError {

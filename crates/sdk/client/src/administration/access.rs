@@ -73,7 +73,7 @@ impl Admin {
     /// Lists the access rules, each as `PRINCIPAL ACTION RESOURCE`.
     pub async fn list_access_rules(&self) -> Result<Vec<String>, ClientError> {
         let request = v1::ListRulesRequest {};
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         Ok(response.rules)
     }
 
@@ -102,7 +102,7 @@ impl Admin {
             action: question.action,
             resource: question.resource,
         };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         Ok(AccessAnswer {
             principal: response.principal,
             allowed: response.allowed,
@@ -126,7 +126,7 @@ impl Admin {
         let request = v1::ExplainTokenRequest {
             token: token.to_owned(),
         };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         let findings = response.findings.into_iter().map(|finding| TokenFinding {
             check: finding.check,
             passed: finding.passed,
@@ -152,7 +152,7 @@ impl Admin {
     /// Lists the keys, sorted by name.
     pub async fn list_keys(&self) -> Result<Vec<KeySummary>, ClientError> {
         let request = v1::ListKeysRequest {};
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         let keys = response.keys.into_iter().map(|key| KeySummary {
             name: key.name,
             id: key.id,

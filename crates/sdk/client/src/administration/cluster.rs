@@ -194,7 +194,7 @@ impl Admin {
             nodes_only: true,
             ..v1::GetMetadataRequest::default()
         };
-        self.core.call(Repeat::Always, request).await
+        self.core.call(Repeat::ReadOnly, request).await
     }
 
     /// Describes nodes and partitions, with data from all reachable nodes. The partitions of topics that the caller may not
@@ -222,7 +222,7 @@ impl Admin {
     ) -> Result<v1::DescribeClusterResponse, ClientError> {
         let visible_only = scope == Scope::Visible;
         let request = v1::DescribeClusterRequest { visible_only };
-        let first = self.core.call(Repeat::Always, request).await?;
+        let first = self.core.call(Repeat::ReadOnly, request).await?;
         if is_whole(&first) || is_from_leader(&first) {
             return Ok(first);
         }

@@ -30,7 +30,7 @@ impl Admin {
             partition: partition.get(),
             offset: offset.get(),
         };
-        match self.core.call(Repeat::Always, request).await {
+        match self.core.call(Repeat::ReadOnly, request).await {
             Ok(response) => Ok(response.record.map(|record| FirstRecord {
                 offset: Offset::new(record.offset),
                 appended_at: Timestamp::from_millis(record.append_time_ms),

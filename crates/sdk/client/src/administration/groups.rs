@@ -60,7 +60,7 @@ impl Admin {
     /// long for an id, or has other characters.
     pub async fn list_named_groups(&self) -> Result<Vec<(GroupSummary, String)>, ClientError> {
         let request = v1::ListGroupsRequest {};
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         response.groups.into_iter().map(read_summary).collect()
     }
 
@@ -69,7 +69,7 @@ impl Admin {
         let request = v1::DescribeGroupRequest {
             group_id: group.to_string(),
         };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         let members = response.members.into_iter().map(read_member);
         let offsets = response.offsets.into_iter().map(CommittedOffset::read);
         Ok(GroupDescription {

@@ -193,7 +193,7 @@ impl Admin {
     /// Like [`export_manifest`](Self::export_manifest), with the quotas, and also says whether that is everything.
     pub async fn export(&self) -> Result<Export, ClientError> {
         let request = v1::ExportManifestRequest {};
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         let manifest = response.manifest;
         let mut manifest = manifest.ok_or_else(|| ClientError::missing("the manifest"))?;
         let quotas = manifest.quotas.take();

@@ -80,7 +80,7 @@ impl Admin {
         &self,
         request: v1::DescribeNodesRequest,
     ) -> Result<Vec<v1::NodeReport>, ClientError> {
-        Ok(self.core.call(Repeat::Always, request).await?.nodes)
+        Ok(self.core.call(Repeat::ReadOnly, request).await?.nodes)
     }
 
     async fn node_reports(

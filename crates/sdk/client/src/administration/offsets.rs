@@ -94,7 +94,7 @@ impl Admin {
         mut request: v1::ListOffsetsRequest,
     ) -> Result<Vec<v1::PartitionOffset>, ClientError> {
         request.isolation = self.core.isolation.into();
-        let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+        let response = self.core.read_slow(RESPONSE_TIMEOUT, request).await?;
         Ok(response.offsets)
     }
 }

@@ -124,7 +124,7 @@ impl Admin {
             create_key: change.create_key,
             delete_key: change.delete_key,
         };
-        let response = self.core.call_if_supported(request).await?;
+        let response = self.core.read_if_supported(request).await?;
         Ok(response.map(|response| AccessPreview {
             stops: response.stops.into_iter().map(StoppedWork::read).collect(),
             warnings: response.warnings,

@@ -159,7 +159,7 @@ impl Admin {
     /// Lists all quotas if the caller may describe access, and otherwise those that apply to it.
     pub async fn list_quotas(&self) -> Result<Vec<Quota>, ClientError> {
         let request = v1::ListQuotasRequest {};
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         Ok(response.quotas.into_iter().map(Quota::read).collect())
     }
 
@@ -200,7 +200,7 @@ impl Admin {
     ) -> Result<QuotaUsage, ClientError> {
         let principal = principal.map(str::to_owned);
         let request = v1::DescribeQuotaUsageRequest { principal };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         let uses = response.uses.into_iter().filter_map(|one| {
             Some(QuotaUse {
                 kind: QuotaKind::parse(&one.key).ok()?,

@@ -96,7 +96,7 @@ impl Admin {
         // A cluster with nodes of an earlier release was never recovered.
         let response = self
             .core
-            .call_if_supported(request)
+            .read_if_supported(request)
             .await?
             .unwrap_or_default();
         let recoveries = response.recoveries.into_iter().map(read_recovery);

@@ -247,7 +247,7 @@ impl Admin {
             topics: topics.iter().map(TopicName::to_string).collect(),
         };
         let call = Call::new(&request).map_error(explain_unsupported);
-        let response = self.core.call(Repeat::Always, call).await?;
+        let response = self.core.call(Repeat::ReadOnly, call).await?;
         let moves = response.moves.into_iter().map(|status| {
             let placement = status
                 .placement

@@ -113,7 +113,7 @@ impl Admin {
         Box::pin(async move {
             let visible_only = scope == Scope::Visible;
             let request = v1::DescribeReplicationRequest { visible_only };
-            let Some(response) = self.core.call_if_supported(request).await? else {
+            let Some(response) = self.core.read_if_supported(request).await? else {
                 return Ok(Replication::by_entries(cluster));
             };
             let response = self

@@ -84,7 +84,7 @@ impl Admin {
         let request = v1::ListSchemasRequest {
             topic: topic.to_string(),
         };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         let versions = response.versions.into_iter().map(|version| SchemaVersion {
             version: version.version,
             schema: version.schema,
@@ -104,7 +104,7 @@ impl Admin {
             topic: topic.to_string(),
             schema: schema.to_owned(),
         };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         Ok(CheckedSchema {
             version: response.version,
             is_new: response.is_new,

@@ -319,7 +319,7 @@ impl Admin {
                 sealed_secrets,
             }
         });
-        let response = self.core.call(Repeat::Always, call).await?;
+        let response = self.core.call(Repeat::ReadOnly, call).await?;
         let subscriptions = response.subscriptions.into_iter().map(read_owned);
         Ok((response.version, subscriptions.collect::<Result<_, _>>()?))
     }
@@ -329,7 +329,7 @@ impl Admin {
         names: Vec<String>,
     ) -> Result<Vec<DetailedSubscription>, ClientError> {
         let request = v1::ListSubscriptionsRequest { names };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         let subscriptions = response.subscriptions.into_iter().map(read_owned);
         subscriptions.collect()
     }

@@ -174,7 +174,7 @@ impl Admin {
             change: Some(change),
         };
         let call = Call::new(&request).map_error(explain_unsupported);
-        self.core.call(Repeat::Always, call).await?;
+        self.core.call(Repeat::ReadOnly, call).await?;
         Ok(())
     }
 
@@ -185,7 +185,7 @@ impl Admin {
         let request = v1::DescribeTopicsRequest {
             names: names.iter().map(TopicName::to_string).collect(),
         };
-        Ok(self.core.call(Repeat::Always, request).await?.topics)
+        Ok(self.core.call(Repeat::ReadOnly, request).await?.topics)
     }
 
     /// Describes one topic.
@@ -206,7 +206,7 @@ impl Admin {
         &self,
         request: v1::ListTopicsRequest,
     ) -> Result<Vec<TopicSummary>, ClientError> {
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         response.topics.into_iter().map(read_summary).collect()
     }
 

@@ -83,7 +83,7 @@ impl Admin {
     ) -> Result<TransactionDescription, ClientError> {
         let transactional_id = id.to_owned();
         let request = v1::DescribeTransactionRequest { transactional_id };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         let summary = response.summary;
         let summary = summary.ok_or_else(|| ClientError::missing("the transaction"))?;
         let mut partitions = Vec::new();
@@ -118,7 +118,7 @@ impl Admin {
         // A cluster with a node of an earlier release has no transactions.
         let response = self
             .core
-            .call_if_supported(request)
+            .read_if_supported(request)
             .await?
             .unwrap_or_default();
         Ok(response

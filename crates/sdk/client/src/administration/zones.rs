@@ -50,7 +50,7 @@ impl Admin {
     /// `None` if the node that responded runs an earlier release.
     pub async fn list_placement_risks(&self) -> Result<Option<PlacementRisks>, ClientError> {
         let request = v1::ListPlacementRisksRequest {};
-        let Some(response) = self.core.call_if_supported(request).await? else {
+        let Some(response) = self.core.read_if_supported(request).await? else {
             return Ok(None);
         };
         let groups = response.risks.into_iter().map(read_risk);

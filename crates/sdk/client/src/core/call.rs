@@ -14,7 +14,6 @@ use futures::future::BoxFuture;
 use tonic::{Code, Request, Response, Status};
 
 use crate::NodeChannel;
-use crate::indefinite_attempts::IndefiniteAttempts;
 
 /// A request, or a [`Call`] with options.
 pub(crate) trait IntoCall<'a> {
@@ -38,7 +37,6 @@ pub(crate) struct EncodedCall<'a> {
     sends_timeout: bool,
     is_optional: bool,
     explain: fn(Status) -> Status,
-    indefinite: Option<IndefiniteAttempts>,
 }
 
 #[derive(Clone)]
@@ -80,12 +78,6 @@ impl<'a, R: Rpc + WireMessage> Call<'a, R> {
         self
     }
 
-    /// Counts the attempts that may have been applied.
-    pub(crate) fn tracked_by(mut self, indefinite: &IndefiniteAttempts) -> Self {
-        self.encoded.indefinite = Some(indefinite.clone());
-        self
-    }
-
     fn with_message(message: Message<'a>) -> Self {
         Self {
             encoded: EncodedCall::new(R::METHOD, message),
@@ -118,7 +110,6 @@ impl<'a> EncodedCall<'a> {
             sends_timeout: true,
             is_optional: false,
             explain: |status| status,
-            indefinite: None,
         }
     }
 
@@ -142,15 +133,10 @@ impl<'a> EncodedCall<'a> {
             request.set_timeout(timeout);
         }
         let attempt = call_unary(channel, self.method, request);
-        let indefinite = self.indefinite.clone();
         let is_optional = self.is_optional;
         let explain = self.explain;
         Box::pin(async move {
-            let response = match indefinite {
-                Some(indefinite) => indefinite.attempt(attempt).await,
-                None => attempt.await,
-            };
-            match response {
+            match attempt.await {
                 Ok(response) => Ok(response.map(Some)),
                 Err(status) if is_optional && status.code() == Code::Unimplemented => {
                     Ok(Response::new(None))

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::v1::IsolationLevel;
-use flotilla_protocol::{ApiError, ErrorReason, Rpc, WireMessage};
+use flotilla_protocol::{ApiError, Rpc, WireMessage};
 use flotilla_types::ErrorCode;
 use futures::future::BoxFuture;
 use tokio::time::{self, Instant};
@@ -42,7 +42,10 @@ pub(crate) struct Core {
 /// Whether a call may be retried if it is unknown whether it was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// The call is idempotent: retry after any error that is retryable.
+    /// The call changes nothing: retry after any error that is retryable. No attempt leaves a doubt.
+    ReadOnly,
+    /// The call is an idempotent change: retry after any error that is retryable. If any attempt may have been applied, the
+    /// error of the call is not definite.
     Always,
     /// Retry only after a definite error (the call was not applied).
     IfDefinite,
@@ -185,6 +188,20 @@ impl Core {
         ))
     }
 
+    /// Like [`call_slow`](Self::call_slow) with [`Repeat::ReadOnly`].
+    pub(crate) fn read_slow<'a, C: IntoCall<'a>>(
+        &'a self,
+        response_timeout: Duration,
+        call: C,
+    ) -> ResponseFuture<'a, C::Response, ClientError> {
+        ResponseFuture::new(self.call_encoded(
+            self.deadline(),
+            response_timeout,
+            Repeat::ReadOnly,
+            call.into_call(),
+        ))
+    }
+
     /// Like [`call_slow`](Self::call_slow), for a call that the node may hold for `wait`. That does not count for the deadline.
     pub(crate) fn call_waiting<'a, C: IntoCall<'a>>(
         &'a self,
@@ -211,6 +228,19 @@ impl Core {
     {
         let call = request.into_call().optional();
         let response = self.call_encoded(self.deadline(), Duration::ZERO, Repeat::Always, call);
+        response.await?.map(call::decode).transpose()
+    }
+
+    /// Like [`call_if_supported`](Self::call_if_supported) with [`Repeat::ReadOnly`].
+    pub(crate) async fn read_if_supported<R>(
+        &self,
+        request: R,
+    ) -> Result<Option<R::Response>, ClientError>
+    where
+        R: Rpc<Response: WireMessage> + WireMessage,
+    {
+        let call = request.into_call().optional();
+        let response = self.call_encoded(self.deadline(), Duration::ZERO, Repeat::ReadOnly, call);
         response.await?.map(call::decode).transpose()
     }
 
@@ -279,6 +309,7 @@ impl Core {
     {
         let started = Instant::now();
         let mut backoff = Backoff::new(&self.config);
+        let mut may_be_applied = false;
         loop {
             let mut last = ApiError::new(ErrorCode::LeaderNotAvailable, "no node address is known");
             let addresses = self.metadata.addresses();
@@ -289,7 +320,7 @@ impl Core {
                     break;
                 }
                 let timeout = match repeat {
-                    Repeat::Always => {
+                    Repeat::ReadOnly | Repeat::Always => {
                         let attempts = addresses.len() - nth;
                         deadline::share_of(deadline, attempts, response_timeout)
                     }
@@ -307,10 +338,10 @@ impl Core {
                     }
                     Err(error) => error,
                 };
-                let may_repeat = repeat == Repeat::Always || error.code.is_definite();
-                let is_crowded = error.reason() == Some(ErrorReason::TooManyReceivers);
-                if !error.code.is_retryable() || !may_repeat || is_crowded {
-                    return Err(error.into());
+                may_be_applied |= repeat != Repeat::ReadOnly && !error.code.is_definite();
+                let may_repeat = repeat != Repeat::IfDefinite || !may_be_applied;
+                if !error.is_retried_automatically() || !may_repeat {
+                    return Err(ClientError::of_last_attempt(error, may_be_applied));
                 }
                 has_timed_out |= error.code == ErrorCode::Timeout;
                 // That other nodes do not respond is only a consequence of a missing majority.
@@ -329,7 +360,7 @@ impl Core {
             if !backoff.pause_until(deadline).await {
                 return Err(ClientError::GaveUp {
                     waited: started.elapsed(),
-                    definite: true,
+                    definite: !may_be_applied,
                     last,
                 });
             }

@@ -74,7 +74,7 @@ pub(crate) fn committed<'a>(
             group_id: group.to_string(),
             topics: topics.iter().map(TopicName::to_string).collect(),
         };
-        let response = core.call_until(deadline, Repeat::Always, request).await?;
+        let response = core.call_until(deadline, Repeat::ReadOnly, request).await?;
         let offsets = response.offsets.into_iter().map(CommittedOffset::read);
         offsets
             .map(|offset| offset.map(|offset| (offset.name.clone(), offset)))

@@ -75,7 +75,7 @@ pub async fn committed_offsets(
         group_id: group.to_string(),
         topics: Vec::new(),
     };
-    admin.core().call(Repeat::Always, request).await
+    admin.core().call(Repeat::ReadOnly, request).await
 }
 
 /// A topic, and the keys of its configuration that were set.
@@ -103,7 +103,7 @@ pub async fn list_lagging_replicas(
     admin: &Admin,
 ) -> Result<BTreeSet<(PartitionName, NodeId)>, ClientError> {
     let request = v1::ListLaggingReplicasRequest {};
-    let replicas = admin.core().call(Repeat::Always, request).await?.replicas;
+    let replicas = admin.core().call(Repeat::ReadOnly, request).await?.replicas;
     let replicas = replicas.into_iter().map(|replica| {
         let partition = replica
             .partition

@@ -32,7 +32,7 @@ impl KafkaAdmin {
     where
         R: Rpc<Response: WireMessage> + WireMessage,
     {
-        self.core.call(Repeat::Always, Call::new(request)).await
+        self.core.call(Repeat::ReadOnly, Call::new(request)).await
     }
 
     /// Sends a call that is retried only after a definite error.

@@ -34,7 +34,7 @@ pub struct JobOwner {
 
 pub(super) async fn list(core: &Core) -> Result<Vec<JobDescription>, ClientError> {
     let request = v1::ListJobsRequest {};
-    let response = core.call(Repeat::Always, request).await?;
+    let response = core.call(Repeat::ReadOnly, request).await?;
     response.jobs.into_iter().map(read_job).collect()
 }
 

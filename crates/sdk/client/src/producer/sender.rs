@@ -264,7 +264,8 @@ impl Sender {
                 if error.code.concerns_a_record()
                     && (self.window.fail_refused(&error) || self.window.split_head()) => {}
             Remedy::FailHead => {
-                self.window.fail_head(|in_doubt| refusal(&error, in_doubt));
+                self.window
+                    .fail_head(|in_doubt| ClientError::of_last_attempt(error.clone(), in_doubt));
                 if error.code == ErrorCode::OutOfOrderSequence && !self.window.needs_identity() {
                     self.window.start_over();
                 }
@@ -274,7 +275,8 @@ impl Sender {
                 for batch in self.partition_queue.take_opened_until(Instant::now()) {
                     self.window.take_in(batch);
                 }
-                self.window.fail_all(|in_doubt| refusal(&error, in_doubt));
+                self.window
+                    .fail_all(|in_doubt| ClientError::of_last_attempt(error.clone(), in_doubt));
             }
         }
         let had_batches = !self.window.is_empty();
@@ -377,20 +379,14 @@ impl Sender {
     }
 }
 
-/// The error for a batch that a node has refused.
-fn refusal(error: &ApiError, in_doubt: bool) -> ClientError {
-    if in_doubt && error.code.is_definite() {
-        return ClientError::Doubtful {
-            last: error.clone(),
-        };
-    }
-    error.clone().into()
-}
-
 /// Without an identity nothing can be sent, so the batch was definitely not applied.
 fn not_available(error: ClientError) -> ApiError {
     match error {
-        ClientError::Api(error) if error.code.is_definite() => error,
+        ClientError::Api(error) | ClientError::Doubtful { last: error }
+            if error.code.is_definite() =>
+        {
+            error
+        }
         ClientError::GaveUp { mut last, .. } => {
             last.code = ErrorCode::LeaderNotAvailable;
             last.facts = ErrorFacts::None;

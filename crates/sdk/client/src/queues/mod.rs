@@ -16,7 +16,6 @@ pub use self::description::{QueueDescription, QueueLease, QueueWorker};
 pub use self::message::{LeasedMessage, Received};
 pub use self::settlement::{Settlement, SettlementOutcome};
 use crate::core::{Call, Core};
-use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{ClientError, deadline};
 
 /// How long a node may take apart from waiting for messages. It waits for a queue that moves to another node.
@@ -93,7 +92,7 @@ impl Queue {
             settlements: settlements.iter().map(Settlement::to_message).collect(),
         };
         let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await;
-        let response = response.map_err(|error| self.explain(error, settlements))?;
+        let response = response.map_err(|error| self.explain(error))?;
         Ok(response.outcomes().map(SettlementOutcome::read).collect())
     }
 
@@ -102,7 +101,7 @@ impl Queue {
         let request = v1::DescribeQueueRequest {
             queue: self.name.to_string(),
         };
-        let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+        let response = self.core.read_slow(RESPONSE_TIMEOUT, request).await?;
         Ok(QueueDescription::read(response))
     }
 
@@ -129,24 +128,19 @@ impl Queue {
                 settlements: settlements.iter().map(Settlement::to_message).collect(),
             }
         });
-        let indefinite = IndefiniteAttempts::default();
-        let call = call.tracked_by(&indefinite);
         let response = self.core.call_waiting(left(), RESPONSE_TIMEOUT, call).await;
-        let response = response.map_err(|error| indefinite.resolve(error));
-        Received::read(response.map_err(|error| self.explain(error, settlements))?)
+        Received::read(response.map_err(|error| self.explain(error))?)
     }
 
-    /// A node that loses the queue may have stored the settlements, although its error is definite. An attempt that was cut
-    /// short names only the node, which is rarely the cause.
-    fn explain(&self, mut error: ClientError, settlements: &[Settlement]) -> ClientError {
-        if let ClientError::GaveUp { definite, last, .. } = &mut error {
-            *definite &= settlements.is_empty() || last.exceeded_quota().is_some();
-            if last.code == ErrorCode::Timeout {
-                let name = &self.name;
-                last.message = format!(
-                    "queue {name} has not responded in time: `flotilla subscription describe {name}` shows what it waits for"
-                );
-            }
+    /// An attempt that was cut short names only the node, which is rarely the cause.
+    fn explain(&self, mut error: ClientError) -> ClientError {
+        if let ClientError::GaveUp { last, .. } = &mut error
+            && last.code == ErrorCode::Timeout
+        {
+            let name = &self.name;
+            last.message = format!(
+                "queue {name} has not responded in time: `flotilla subscription describe {name}` shows what it waits for"
+            );
         }
         error
     }

@@ -70,7 +70,7 @@ impl Admin {
             limit,
             page: page.unwrap_or_default().to_owned(),
         };
-        let listed = self.core().call(Repeat::Always, request).await?;
+        let listed = self.core().call(Repeat::ReadOnly, request).await?;
         let messages = listed.messages.into_iter().map(read);
         Ok(FailedPage {
             messages: messages.collect::<Result<_, _>>()?,

@@ -11,7 +11,6 @@ use flotilla_types::{Timestamp, TopicName};
 use futures::future::BoxFuture;
 
 use crate::core::{Call, Core, Repeat};
-use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{Admin, ApiError, ClientError, Publication};
 
 pub use failed::{DiscardedMessages, FailedMessage, FailedPage, RedrivenMessages};
@@ -112,12 +111,10 @@ pub(crate) fn schedule(
             }),
             call_id: Some(call_id.unwrap_or_else(|| format!("{:016x}", rand::random::<u64>()))),
         };
-        let indefinite = IndefiniteAttempts::default();
-        let call = Call::new(&request).tracked_by(&indefinite);
+        let call = Call::new(&request);
         // The call has its own copy of the payloads.
         drop(request);
-        let scheduled = core.call(repeat, call).await;
-        let scheduled = scheduled.map_err(|error| indefinite.resolve(error))?;
+        let scheduled = core.call(repeat, call).await?;
         let message = ScheduledMessage {
             id: scheduled.scheduled_id,
             topic,

@@ -92,7 +92,7 @@ impl Admin {
         };
         let listed = self
             .core()
-            .call(Repeat::Always, Call::new(&request))
+            .call(Repeat::ReadOnly, Call::new(&request))
             .await?;
         let is_search = request.message_id.is_some() || request.key.is_some();
         if (is_search || !request.page.is_empty()) && !listed.supports_search {

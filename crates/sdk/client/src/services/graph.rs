@@ -52,7 +52,7 @@ impl ServiceMessages {
         // 0 would mean the default.
         let period_ms = u32::try_from(period.as_millis()).unwrap_or(u32::MAX).max(1);
         let request = v1::GetServiceGraphRequest { period_ms };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         let edges = response
             .traffic
             .into_iter()

@@ -15,7 +15,6 @@ use tokio::time::Instant;
 use super::{ServiceMessage, ServiceReply};
 use crate::backoff::Backoff;
 use crate::core::{Call, Core, Destination, Repeat};
-use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{ClientError, Published};
 
 /// Maximum size of the names of the headers, and of the other fields of a record.
@@ -74,16 +73,11 @@ impl ServiceMessages {
         messages: Vec<v1::ServiceMessage>,
     ) -> BoxFuture<'_, Result<Vec<Published>, ClientError>> {
         Box::pin(async move {
-            let indefinite = IndefiniteAttempts::default();
             let request = v1::SendServiceMessagesRequest { messages };
-            let call = Call::new(&request).tracked_by(&indefinite);
+            let call = Call::new(&request);
             // The call has its own copy of the payloads.
             drop(request);
-            let response = self
-                .core
-                .call(Repeat::Always, call)
-                .await
-                .map_err(|error| indefinite.resolve(error))?;
+            let response = self.core.call(Repeat::Always, call).await?;
             let stored = response.positions.into_iter().map(|position| Published {
                 partition: PartitionIndex::new(position.partition),
                 offset: Offset::new(position.offset),
@@ -117,15 +111,15 @@ impl ServiceMessages {
                 (Instant::now(), request.to.clone(), request.into_wire());
             let destination = Destination::Inbox(service, request_slot(&message.id));
             let left = || timeout.saturating_sub(began.elapsed());
-            let indefinite = IndefiniteAttempts::default();
             let call = Call::per_attempt(|_| v1::CallServiceRequest {
                 message: Some(message.clone()),
                 // 0 would mean the default.
                 timeout_ms: (left().as_millis() as u32).max(1),
             });
-            let call = call.without_timeout_header().tracked_by(&indefinite);
+            let call = call.without_timeout_header();
             let mut backoff = Backoff::new(&self.core.config);
             let mut nth = 0;
+            let mut may_be_applied = false;
             loop {
                 // A node that hangs must leave time for another one.
                 let share = self.core.config.attempt_timeout.max(timeout / 2);
@@ -158,18 +152,19 @@ impl ServiceMessages {
                     }
                     Err(error) => error,
                 };
-                if !last.code.is_retryable()
+                may_be_applied |= !last.code.is_definite();
+                if !last.is_retried_automatically()
                     || last.code == ErrorCode::Timeout && left() < Duration::from_millis(2)
                 {
-                    return Err(indefinite.resolve(last.into()));
+                    return Err(ClientError::of_last_attempt(last, may_be_applied));
                 }
                 nth += 1;
                 if !backoff.pause_until(began + timeout).await {
-                    return Err(indefinite.resolve(ClientError::GaveUp {
+                    return Err(ClientError::GaveUp {
                         waited: began.elapsed(),
-                        definite: true,
+                        definite: !may_be_applied,
                         last,
-                    }));
+                    });
                 }
             }
         })

@@ -128,7 +128,7 @@ impl ServiceRegistry {
             r#type: service.to_string(),
             version_range: version_range.to_owned(),
         };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         ServiceDescription::read(
             response
                 .service
@@ -165,7 +165,7 @@ impl ServiceRegistry {
                         .unwrap_or(u32::MAX),
                 }
             });
-            let response = self.core.call(Repeat::Always, call).await?;
+            let response = self.core.call(Repeat::ReadOnly, call).await?;
             if response.etag != known_etag || left() < WAIT_MIN {
                 return ServiceList::read(response);
             }

@@ -300,7 +300,25 @@ async fn commit_with_a_stale_generation_is_refused_and_not_retried() {
         .partitions = vec![(0, 2)];
     let error = consumer.commit().await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::StaleGeneration);
+    assert!(error.is_definite());
     assert!(cluster.state().group.offsets.is_empty());
+}
+
+#[tokio::test]
+async fn refusal_after_an_unknown_result_is_not_definite() {
+    let cluster = filled(1, 1, 3).await;
+    let admin = cluster.client().await.admin();
+    let group = group();
+    let offsets = BTreeMap::from([(name(0), Offset::new(1))]);
+    cluster.change(|state| state.group.failing = Some(ErrorCode::ResultUnknown));
+    let refuse = async {
+        until(&cluster, |group| group.failed > 0).await;
+        cluster.change(|state| state.group.failing = Some(ErrorCode::GroupNotEmpty));
+    };
+    let (committed, ()) = tokio::join!(admin.commit_offsets(&group, &offsets), refuse);
+    let error = committed.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::GroupNotEmpty);
+    assert!(!error.is_definite());
 }
 
 #[tokio::test]

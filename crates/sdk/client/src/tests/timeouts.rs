@@ -104,6 +104,22 @@ async fn an_administrative_call_to_silent_nodes_ends_at_the_deadline() {
     let error = client.admin().list_topics().await.unwrap_err();
     assert_gave_up(&error, began);
     assert!(began.elapsed() >= TIMEOUT);
+    assert!(error.is_definite(), "a read changes nothing");
+}
+
+#[tokio::test]
+async fn idempotent_change_for_silent_nodes_may_be_applied() {
+    let mut nodes = Freezable::start().await;
+    let admin = nodes.client().await.admin();
+    nodes.freeze().await;
+    let began = Instant::now();
+    let settings = [("retention_ms".to_owned(), "3600000".to_owned())];
+    let altered = admin
+        .alter_topic(&topic(), settings.into(), Vec::new())
+        .await;
+    let error = altered.unwrap_err();
+    assert_gave_up(&error, began);
+    assert!(!error.is_definite());
 }
 
 #[tokio::test]

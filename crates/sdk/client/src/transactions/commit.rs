@@ -6,7 +6,6 @@ use futures::future::BoxFuture;
 
 use super::RESPONSE_TIMEOUT;
 use crate::core::{Call, Core};
-use crate::indefinite_attempts::IndefiniteAttempts;
 use crate::{ClientError, GroupOffsets, ProducerRecord, Publication, Published};
 
 /// The content of [`Client::commit`](crate::Client::commit).
@@ -70,12 +69,10 @@ pub(crate) fn commit(
             records: records.collect(),
             offsets: transaction.offsets.map(GroupOffsets::into_message),
         };
-        let indefinite = IndefiniteAttempts::default();
-        let call = Call::new(&request).tracked_by(&indefinite);
+        let call = Call::new(&request);
         // The call has its own copy of the payloads.
         drop(request);
-        let response = core.call_slow(RESPONSE_TIMEOUT, call).await;
-        let response = response.map_err(|error| indefinite.resolve(error))?;
+        let response = core.call_slow(RESPONSE_TIMEOUT, call).await?;
         let records = response.records.iter().map(|record| Published {
             partition: PartitionIndex::new(record.partition),
             offset: Offset::new(record.offset),

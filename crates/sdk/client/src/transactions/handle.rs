@@ -9,8 +9,7 @@ use futures::future::BoxFuture;
 
 use super::RESPONSE_TIMEOUT;
 use super::batches::Batches;
-use crate::core::{Call, Core};
-use crate::indefinite_attempts::IndefiniteAttempts;
+use crate::core::Core;
 use crate::publish::choose_partition;
 use crate::{ClientError, GroupOffsets, PartitionName, ProducerRecord, Publication};
 
@@ -232,12 +231,8 @@ impl Transactions {
                 producer: Some(producer),
                 commits,
             };
-            let indefinite = IndefiniteAttempts::default();
-            let call = Call::new(&request).tracked_by(&indefinite);
-            let response = self.core.call_slow(RESPONSE_TIMEOUT, call).await;
-            let next = response
-                .map_err(|error| indefinite.resolve(error))?
-                .producer;
+            let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+            let next = response.producer;
             next.ok_or_else(|| ClientError::missing("a producer"))
         })
     }

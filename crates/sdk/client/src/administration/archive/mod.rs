@@ -112,7 +112,7 @@ impl Admin {
     ) -> Result<ArchiveDescription, ClientError> {
         let topic = topic.map(ToString::to_string);
         let request = v1::DescribeArchiveRequest { topic };
-        let response = self.core.call_if_supported(request).await?;
+        let response = self.core.read_if_supported(request).await?;
         Ok(read_archive(response.unwrap_or_else(|| {
             v1::DescribeArchiveResponse {
                 state: v1::ArchiveState::Off.into(),

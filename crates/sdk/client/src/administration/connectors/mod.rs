@@ -240,7 +240,7 @@ impl Admin {
                 sealed_secrets,
             }
         });
-        let response = self.core.call(Repeat::Always, call).await?;
+        let response = self.core.call(Repeat::ReadOnly, call).await?;
         let connectors = response.connectors.into_iter().map(read_owned);
         Ok((response.version, connectors.collect::<Result<_, _>>()?))
     }
@@ -271,7 +271,7 @@ impl Admin {
             names,
             with_deleted,
         };
-        let response = self.core.call(Repeat::Always, request).await?;
+        let response = self.core.call(Repeat::ReadOnly, request).await?;
         response.connectors.into_iter().map(read_owned).collect()
     }
 }

@@ -101,7 +101,7 @@ impl Admin {
         let deadline = Instant::now() + REPLY_TIMEOUT;
         let response = self
             .core
-            .call_until(deadline, Repeat::Always, request)
+            .call_until(deadline, Repeat::ReadOnly, request)
             .await?;
         Ok(response.offset.map(ConnectorOffset::from_message))
     }
