@@ -45,6 +45,14 @@ pub enum SchemaError {
     )]
     RemoteReference { pointer: String, reference: String },
     #[error(
+        "{reference} at {} is outside of this schema, and nothing is fetched: register what it refers to, \
+         and declare a reference with this name",
+        DisplayPointer(pointer)
+    )]
+    UndeclaredReference { pointer: String, reference: String },
+    #[error("the referenced schema {name} is invalid: {error}")]
+    InReference { name: String, error: Box<Self> },
+    #[error(
         "{reference} at {} refers to nothing in this schema: add a definition, or correct the reference",
         DisplayPointer(pointer)
     )]
@@ -95,10 +103,18 @@ pub enum SchemaError {
 }
 
 impl SchemaError {
+    pub(crate) fn unknown_draft(found: String) -> Self {
+        Self::UnknownDraft {
+            pointer: "/$schema".to_owned(),
+            found: bounded(found),
+        }
+    }
+
     pub(crate) fn reference(pointer: String, reference: &str, why: Unresolved) -> Self {
         let reference = bounded(reference);
         match why {
             Unresolved::Remote => Self::RemoteReference { pointer, reference },
+            Unresolved::Undeclared => Self::UndeclaredReference { pointer, reference },
             Unresolved::Missing => Self::UnknownReference { pointer, reference },
             Unresolved::Dynamic => Self::DynamicReference { pointer, reference },
         }

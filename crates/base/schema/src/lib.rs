@@ -1,7 +1,7 @@
 //! JSON Schema: parses schemas within limits, validates payloads, and checks the compatibility of versions.
 //!
-//! A schema is self-contained: it refers only to itself, nothing is ever downloaded, and its regular expressions
-//! run in linear time. The `content` keywords do not affect validation, and `format` does so only if the schema
+//! A schema refers only to itself and to the schemas that are parsed with it. Nothing is ever downloaded, and regular
+//! expressions run in linear time. The `content` keywords do not affect validation, and `format` does so only if the schema
 //! contains `x-format-assertion`. This crate does no I/O, and depends neither on clocks nor on topics or
 //! connections. No other crate uses the library `jsonschema`.
 //!
@@ -9,6 +9,7 @@
 //! The caller must limit the size of the payload, and must not validate on threads that others wait for.
 
 mod bounded_text;
+mod bundle;
 mod compatibility;
 mod document;
 mod draft;
@@ -39,7 +40,7 @@ mod suite_test;
 #[cfg(test)]
 mod validate_test;
 
-pub use compatibility::{Incompatibilities, Incompatibility, check_compatible};
+pub use compatibility::{Incompatibilities, Incompatibility, check_compatible, check_reads};
 pub use error::SchemaError;
 pub use schema::Schema;
 pub use unused::Warning;

@@ -19,14 +19,15 @@ use crate::keywords::Keyword;
 use crate::limits::{SCHEMA_NODES_MAX, SCHEMA_REFERENCES_DEPTH_MAX, SCHEMA_UNEVALUATED_DEPTH_MAX};
 use crate::patterns::Patterns;
 use crate::pointer::join;
-use crate::references::References;
+use crate::references::{References, Scope};
 use crate::{formats, meta_schema};
 
 /// Reduces a whole schema. Parts that do not have the form of a schema are kept, so that the meta-schema refuses
 /// them.
-pub(crate) fn reduce(schema: &Value, draft: Draft) -> Result<Document, SchemaError> {
+pub(crate) fn reduce(schema: &Value, draft: Draft, scope: Scope) -> Result<Document, SchemaError> {
     let mut reduction = Reduction {
         draft,
+        scope,
         document: schema,
         checks_formats: formats::are_checked(schema)?,
         patterns: Patterns::default(),
@@ -61,6 +62,7 @@ pub(crate) fn reduce(schema: &Value, draft: Draft) -> Result<Document, SchemaErr
 
 struct Reduction<'a> {
     draft: Draft,
+    scope: Scope,
     document: &'a Value,
     checks_formats: bool,
     patterns: Patterns,
@@ -271,10 +273,12 @@ impl<'a> Reduction<'a> {
             let message = "a reference is text, like \"#/$defs/address\"".to_owned();
             return Err(SchemaError::NotASchema { pointer, message });
         };
-        let (document, draft) = (self.document, self.draft);
+        let document = self.document;
+        let draft = self.draft;
+        let scope = self.scope;
         let references = self
             .references
-            .get_or_insert_with(|| References::of(document, draft));
+            .get_or_insert_with(|| References::of(document, draft, scope));
         let place = references
             .resolve(keyword, reference, at)
             .map_err(|why| SchemaError::reference(pointer, reference, why))?;

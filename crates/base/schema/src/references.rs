@@ -1,4 +1,4 @@
-//! Resolves references within a schema. Other documents are never used.
+//! Resolves references within a schema, and to the documents that `bundle` has joined with it.
 //!
 //! A reference identifies its target by a JSON pointer, by an anchor, or by the URI of a nested schema.
 //! `$dynamicRef` and `$recursiveRef` depend on the surrounding schemas only if several of them have the same
@@ -10,6 +10,7 @@ use jsonschema::{Uri, uri};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
+use crate::bundle::{DOCUMENTS, position_of};
 use crate::draft::Draft;
 use crate::subschemas::subschemas;
 
@@ -18,10 +19,19 @@ use crate::subschemas::subschemas;
 pub(crate) enum Unresolved {
     /// It refers to another document.
     Remote,
+    /// It refers to another document than those of the bundle.
+    Undeclared,
     /// The target does not exist.
     Missing,
     /// The target depends on the position where the reference is evaluated.
     Dynamic,
+}
+
+/// What a reference can refer to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Schema,
+    Bundle,
 }
 
 /// A part of the document with its own URI. The first one is the document itself.
@@ -33,6 +43,7 @@ struct Resource {
 pub(crate) struct References<'a> {
     root: &'a Value,
     draft: Draft,
+    scope: Scope,
     /// Nested resources come after the surrounding ones.
     resources: Vec<Resource>,
     /// The positions of anchors, by the position of their resource and their name.
@@ -44,10 +55,11 @@ pub(crate) struct References<'a> {
 }
 
 impl<'a> References<'a> {
-    pub(crate) fn of(root: &'a Value, draft: Draft) -> Self {
+    pub(crate) fn of(root: &'a Value, draft: Draft, scope: Scope) -> Self {
         let mut references = Self {
             root,
             draft,
+            scope,
             resources: Vec::new(),
             anchors: HashMap::new(),
             dynamic_anchors: HashMap::new(),
@@ -59,7 +71,25 @@ impl<'a> References<'a> {
             uri: unnamed,
         });
         references.index(root, "", 0);
+        if scope == Scope::Bundle {
+            references.index_documents();
+        }
         references
+    }
+
+    /// The name of a document is its URI, unless the document has an identifier.
+    fn index_documents(&mut self) {
+        let unnamed = uri::from_str("").expect("invariant: the library has a URI for this");
+        let documents = self.root.get(DOCUMENTS).and_then(Value::as_object);
+        for (name, document) in documents.into_iter().flatten() {
+            let at = position_of(name);
+            let uri = uri::resolve_against(&unnamed.borrow(), name);
+            self.resources.push(Resource {
+                at: at.clone(),
+                uri: uri.unwrap_or_else(|_| unnamed.clone()),
+            });
+            self.index(document, &at, self.resources.len() - 1);
+        }
     }
 
     /// Records the names of the schema at `at` and of its nested schemas. `resource` is the surrounding resource.
@@ -135,12 +165,7 @@ impl<'a> References<'a> {
         let resource = if name.is_empty() {
             around
         } else {
-            let base = around.uri.borrow();
-            let uri = uri::resolve_against(&base, name).map_err(|_| Unresolved::Remote)?;
-            let mut resources = self.resources.iter();
-            resources
-                .find(|resource| resource.uri == uri)
-                .ok_or(Unresolved::Remote)?
+            self.resource_named(name, around)?
         };
         let fragment = percent_decoded(fragment).ok_or(Unresolved::Missing)?;
         let place = if fragment.is_empty() || fragment.starts_with('/') {
@@ -172,6 +197,22 @@ impl<'a> References<'a> {
     /// Whether the keywords define a schema at this position.
     pub(crate) fn has_schema(&self, at: &str) -> bool {
         self.schemas.contains(at)
+    }
+
+    /// The resource with this URI, or else the document with this name.
+    fn resource_named(&self, name: &str, around: &Resource) -> Result<&Resource, Unresolved> {
+        if let Ok(uri) = uri::resolve_against(&around.uri.borrow(), name)
+            && let Some(resource) = self.resources.iter().find(|resource| resource.uri == uri)
+        {
+            return Ok(resource);
+        }
+        if self.scope == Scope::Schema {
+            return Err(Unresolved::Remote);
+        }
+        let at = position_of(name);
+        let mut resources = self.resources.iter();
+        let document = resources.find(|resource| resource.at == at);
+        document.ok_or(Unresolved::Undeclared)
     }
 
     fn resource_around(&self, at: &str) -> &Resource {
@@ -223,7 +264,7 @@ mod tests {
                 "b": {"$id": "/b.json"},
             },
         });
-        let references = References::of(&schema, Draft::Draft202012);
+        let references = References::of(&schema, Draft::Draft202012, Scope::Schema);
         let from = |at: &str, reference: &str| references.resolve("$ref", reference, at);
         for (at, reference, place) in [
             ("", "#", ""),

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use flotilla_json::{DuplicateKey, find_duplicate};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::bounded_text::bounded;
 use crate::document::{Document, TARGET};
@@ -14,10 +14,13 @@ use crate::limits::{
     SCHEMA_VALIDATION_STEPS_MAX, VIOLATIONS_MAX,
 };
 use crate::pointer::join;
+use crate::references::Scope;
 use crate::validation::cost::Rates;
 use crate::validation::targets::{Targets, TooDeep};
 use crate::validation::{engine, targets, violation};
-use crate::{SchemaError, Violation, Violations, Warning, meta_schema, reach, reduction, unused};
+use crate::{
+    SchemaError, Violation, Violations, Warning, bundle, meta_schema, reach, reduction, unused,
+};
 
 /// Maximum size of a payload, in bytes, for which all violations are reported. The library stores every violation,
 /// so for larger payloads only the first one is requested.
@@ -34,10 +37,14 @@ const PROGRAM_COPIES_MAX: usize = 8;
 
 /// Approximate size of a JSON value in the text of a schema, in bytes.
 const REFERRED_NODE_BYTES: usize = 8;
+/// Approximate memory for a JSON value of a schema, with its validator, in bytes.
+const COMPILED_NODE_BYTES: usize = 400;
 
 /// A validated and compiled JSON Schema.
 pub struct Schema {
     text: String,
+    /// The size of the texts of the referenced schemas.
+    references_bytes: usize,
     document: Document,
     targets: Arc<Targets>,
     validator: jsonschema::Validator,
@@ -47,24 +54,36 @@ pub struct Schema {
 impl Schema {
     /// Parses a schema. Cheap limits are checked before expensive operations.
     pub fn parse(text: &str) -> Result<Self, SchemaError> {
-        if text.len() > SCHEMA_BYTES_MAX {
-            return Err(SchemaError::TooLarge { bytes: text.len() });
-        }
-        let value = parse_json(text)?;
+        let value = parse_document(text, &mut 0)?;
+        let draft = Draft::of(&value).map_err(SchemaError::unknown_draft)?;
+        Self::compile(text, &value, draft, Scope::Schema)
+    }
+
+    /// Parses a schema of the registry. `references` has the name and the text of each schema that it refers to, directly or
+    /// not. Without `$schema`, the draft is that of the references, or 7.
+    pub fn parse_with(text: &str, references: &[(&str, &str)]) -> Result<Self, SchemaError> {
         let mut nodes = 0;
-        check_size(&value, "", 0, &mut nodes)?;
-        if !value.is_object() && !value.is_boolean() {
-            return Err(SchemaError::NotASchema {
-                pointer: String::new(),
-                message: "a schema is an object, or true or false".to_owned(),
-            });
+        let root = parse_document(text, &mut nodes)?;
+        let mut documents = Map::new();
+        for (name, text) in references {
+            let document = parse_document(text, &mut nodes).map_err(|error| match error {
+                SchemaError::TooManyNodes => error,
+                _ => SchemaError::InReference {
+                    name: bounded(name),
+                    error: Box::new(error),
+                },
+            })?;
+            documents.insert((*name).to_owned(), document);
         }
-        let draft = Draft::of(&value).map_err(|found| SchemaError::UnknownDraft {
-            pointer: "/$schema".to_owned(),
-            found: bounded(found),
-        })?;
-        let mut document = reduction::reduce(&value, draft)?;
-        meta_schema::check(&value, draft, "")?;
+        let (value, draft) = bundle::join_documents(root, documents)?;
+        let mut schema = Self::compile(text, &value, draft, Scope::Bundle)?;
+        schema.references_bytes = references.iter().map(|(_, text)| text.len()).sum();
+        Ok(schema)
+    }
+
+    fn compile(text: &str, value: &Value, draft: Draft, scope: Scope) -> Result<Self, SchemaError> {
+        let mut document = reduction::reduce(value, draft, scope)?;
+        meta_schema::check(value, draft, "")?;
         document.referred_nodes = reach::check(&document)?;
         let document = document.without_trivial_links();
         let rates = Rates::of(&document);
@@ -80,6 +99,7 @@ impl Schema {
         let validator = engine::compile(&document.root, draft, &targets).map_err(refuse)?;
         Ok(Self {
             text: text.to_owned(),
+            references_bytes: 0,
             document,
             targets,
             validator,
@@ -168,8 +188,15 @@ impl Schema {
 
     /// The maximum cost of validating a value, expressed as the size in bytes of a schema without references.
     pub const fn weight(&self) -> usize {
-        let nodes = self.text.len() + REFERRED_NODE_BYTES * self.document.referred_nodes;
+        let bytes = self.text.len() + self.references_bytes;
+        let nodes = bytes + REFERRED_NODE_BYTES * self.document.referred_nodes;
         nodes.saturating_add(self.rates.pattern_steps)
+    }
+
+    /// An estimate of the memory of the compiled schema.
+    pub fn memory_bytes(&self) -> usize {
+        let nodes = COMPILED_NODE_BYTES * self.document.nodes();
+        self.text.len() + self.references_bytes + nodes + self.rates.programs_bytes
     }
 
     /// Whether both are the same JSON value, regardless of whitespace and the order of keys.
@@ -192,6 +219,22 @@ impl fmt::Debug for Schema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Schema").field(&self.text).finish()
     }
+}
+
+/// Parses one document within the limits of size. Its values are added to `nodes`.
+fn parse_document(text: &str, nodes: &mut usize) -> Result<Value, SchemaError> {
+    if text.len() > SCHEMA_BYTES_MAX {
+        return Err(SchemaError::TooLarge { bytes: text.len() });
+    }
+    let value = parse_json(text)?;
+    check_size(&value, "", 0, nodes)?;
+    if !value.is_object() && !value.is_boolean() {
+        return Err(SchemaError::NotASchema {
+            pointer: String::new(),
+            message: "a schema is an object, or true or false".to_owned(),
+        });
+    }
+    Ok(value)
 }
 
 fn parse_json(text: &str) -> Result<Value, SchemaError> {

@@ -25,6 +25,8 @@ pub(super) enum Reads {
     Older,
     /// The older schema reads what producers of the newer one write.
     Newer,
+    /// The order of the schemas is not known.
+    Writer,
 }
 
 /// A schema of the reader, and the writer that it must read.
@@ -314,6 +316,7 @@ impl<'a> Judge<'a> {
         match self.reads {
             Reads::Older => "newer",
             Reads::Newer => "older",
+            Reads::Writer => "reader's",
         }
     }
 
@@ -321,6 +324,7 @@ impl<'a> Judge<'a> {
         match self.reads {
             Reads::Older => "older",
             Reads::Newer => "newer",
+            Reads::Writer => "writer's",
         }
     }
 

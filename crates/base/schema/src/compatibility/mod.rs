@@ -122,3 +122,13 @@ pub fn check_compatible(
         Err(Incompatibilities(found))
     }
 }
+
+/// Checks whether `reader` accepts everything that producers of `writer` send.
+pub fn check_reads(reader: &Schema, writer: &Schema) -> Result<(), Incompatibilities> {
+    let found = Judge::compare(reader, writer, Reads::Writer);
+    if found.is_empty() {
+        Ok(())
+    } else {
+        Err(Incompatibilities(found))
+    }
+}
