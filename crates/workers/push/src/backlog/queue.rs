@@ -173,7 +173,12 @@ impl Queue {
 
     /// Number of messages that are due, up to `at_most`. Dead letters that wait because of the rate do not count.
     pub(crate) fn ready_count(&self, now_ms: i64, at_most: usize) -> usize {
-        let ready = self.due.iter().take_while(|(due_ms, _)| *due_ms <= now_ms);
+        let is_due = |(due_ms, _): &&(i64, MessagePlace)| *due_ms <= now_ms;
+        // This runs after every event, and usually no message waits for a retry.
+        if self.due.last().filter(is_due).is_some() {
+            return self.due.len().min(at_most);
+        }
+        let ready = self.due.iter().take_while(is_due);
         ready.take(at_most).count()
     }
 
@@ -232,6 +237,19 @@ mod tests {
         assert_eq!(queue.take_due(1), None);
         assert_eq!(queue.next_due_ms(), Some(100));
         assert_eq!(queue.take_due(100), Some(place(0)));
+    }
+
+    #[test]
+    fn only_due_messages_are_ready() {
+        let mut queue = Queue::default();
+        assert_eq!(queue.ready_count(50, 10), 0);
+        for (offset, due_ms) in [(0, 100), (1, 0), (2, 0)] {
+            queue.insert(place(offset), None, due_ms);
+        }
+        assert_eq!(queue.ready_count(99, 10), 2);
+        assert_eq!(queue.ready_count(99, 1), 1);
+        assert_eq!(queue.ready_count(100, 10), 3);
+        assert_eq!(queue.ready_count(100, 2), 2);
     }
 
     #[test]
