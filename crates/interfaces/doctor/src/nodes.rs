@@ -283,6 +283,7 @@ fn examine_node(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
         "listen.kafka",
         "listen.kafka_external",
         "listen.connect",
+        "listen.registry",
     ]
     .into_iter()
     .map(setting);

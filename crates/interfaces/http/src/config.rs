@@ -17,6 +17,8 @@ pub struct HttpConfig {
     pub allowed_hosts: AllowedHosts,
     /// The same for the port of Kafka Connect's REST interface, which can listen on another address.
     pub connect_allowed_hosts: AllowedHosts,
+    /// The same for the port of the schema registry.
+    pub registry_allowed_hosts: AllowedHosts,
     /// The key that `/metrics` requires, if any.
     pub metrics_key: Option<ApiKeyHash>,
     pub console: ConsoleConfig,

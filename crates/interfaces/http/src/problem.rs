@@ -202,6 +202,15 @@ impl Problem {
         self
     }
 
+    pub(crate) fn detail(&self) -> &str {
+        &self.body.detail
+    }
+
+    pub(crate) fn with_detail(mut self, detail: String) -> Self {
+        self.body.detail = detail;
+        self
+    }
+
     pub(crate) fn is_retryable(&self) -> bool {
         self.body.retryable
     }

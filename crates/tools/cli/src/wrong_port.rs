@@ -40,7 +40,7 @@ pub(crate) async fn find(nodes: &[String]) -> WrongPort {
 pub(crate) fn hint_by_number(nodes: &[String]) -> Option<&'static str> {
     nodes.iter().find_map(|node| match node.rsplit_once(':')?.1 {
         "7401" => Some("7401 is usually the port for other nodes: --bootstrap needs that for gRPC, 7400"),
-        "7402" | "8083" => Some("this is usually a port for HTTP: --bootstrap needs that for gRPC, 7400"),
+        "7402" | "8081" | "8083" => Some("this is usually a port for HTTP: --bootstrap needs that for gRPC, 7400"),
         "7403" => Some("7403 is usually the port for the text protocol: --bootstrap needs that for gRPC, 7400"),
         "9092" | "29092" => Some("this is usually a port for Kafka's clients: --bootstrap needs that for gRPC, 7400"),
         _ => None,

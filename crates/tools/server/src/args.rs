@@ -175,8 +175,8 @@ pub(crate) struct DevArgs {
     pub(crate) data_dir: PathBuf,
     /// First port. Each node uses four consecutive ports: for gRPC clients, other nodes, HTTP and the
     /// text protocol. The ports of the next node start 10 higher. Kafka Connect's REST interface has port
-    /// 8083 on the first node, and Kafka's clients have 9092. Both move by the same distance as the first port.
-    /// 0 chooses free ports
+    /// 8083 on the first node, the schema registry 8081, and Kafka's clients have 9092. These move by the same distance
+    /// as the first port. 0 chooses free ports
     #[arg(long, value_name = "PORT", default_value_t = 7400, value_parser = clap::value_parser!(u16).range(0..=65_000))]
     pub(crate) base_port: u16,
     /// Topics file to apply before the cluster is reported as ready
@@ -193,7 +193,7 @@ pub(crate) struct DevArgs {
     #[arg(long)]
     pub(crate) restart: bool,
     /// Set a setting on every node, by its key in the settings file; can be repeated. A port in
-    /// listen.kafka, listen.kafka_external or listen.connect is 10 higher on each further node
+    /// listen.kafka, listen.kafka_external, listen.connect or listen.registry is 10 higher on each further node
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
     /// Stop when stdin ends

@@ -88,6 +88,7 @@ mod tests {
                 http: own(3),
                 text: own(4),
                 kafka: own(5),
+                registry: own(6),
             },
             advertised: proxy(),
             cluster,

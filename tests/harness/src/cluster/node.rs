@@ -122,6 +122,11 @@ impl Node {
         self.ports.kafka.to_string()
     }
 
+    /// The same for the REST interface of the schema registry, and the setting `listen.registry`.
+    pub fn registry_address(&self) -> String {
+        self.ports.registry.to_string()
+    }
+
     pub fn data_dir(&self) -> PathBuf {
         self.process.directory().join("data")
     }
@@ -220,9 +225,10 @@ impl Node {
             http,
             text,
             kafka,
+            registry,
         } = self.ports;
-        let [client, peer, http, text, kafka] =
-            [client, peer, http, text, kafka].map(|address| address.port());
+        let [client, peer, http, text, kafka, registry] =
+            [client, peer, http, text, kafka, registry].map(|address| address.port());
         let mut toml = format!(
             "node.id = {}\nnode.data_dir = \"data\"\n{}\nlisten.client = {client}\n\
              listen.peer = {peer}\nlisten.http = {http}\nlisten.text = {text}\n",
@@ -235,6 +241,7 @@ impl Node {
         for (key, value) in settings {
             let value = match *key {
                 "listen.kafka" => kafka.to_string(),
+                "listen.registry" => registry.to_string(),
                 _ => value.clone(),
             };
             writeln!(toml, "{key} = {value}").expect("writing to a string cannot fail");

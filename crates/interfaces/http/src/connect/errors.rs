@@ -1,44 +1,12 @@
-//! Errors in the format of Kafka Connect: `{"error_code":404,"message":"…"}`.
+//! The errors that differ from those of the HTTP port.
 
 use std::collections::BTreeMap;
 
-use axum::Json;
 use axum::extract::Request;
-use axum::http::{HeaderValue, StatusCode, header};
-use axum::response::{IntoResponse, Response};
 use flotilla_client::internal::compute_share;
 use flotilla_client::{Client, ClientError, ErrorCode, WorkName};
-use serde::Serialize;
 
-use super::credentials;
-use crate::problem::{Problem, ProblemCode, ProblemMessage};
-
-#[derive(Serialize)]
-struct ErrorBody {
-    error_code: u16,
-    message: String,
-}
-
-/// Replaces the body of a problem. Status and headers stay.
-pub(super) async fn translate(mut response: Response) -> Response {
-    let Some(ProblemMessage(message)) = response.extensions_mut().remove() else {
-        return response;
-    };
-    let (mut parts, _) = response.into_parts();
-    let body = ErrorBody {
-        error_code: parts.status.as_u16(),
-        message,
-    };
-    parts.headers.remove(header::CONTENT_LENGTH);
-    let json = HeaderValue::from_static("application/json");
-    parts.headers.insert(header::CONTENT_TYPE, json);
-    if parts.status == StatusCode::UNAUTHORIZED {
-        let challenge = credentials::CHALLENGE;
-        parts.headers.append(header::WWW_AUTHENTICATE, challenge);
-    }
-    let body = Json(body).into_response().into_body();
-    Response::from_parts(parts, body)
-}
+use crate::problem::{Problem, ProblemCode};
 
 pub(super) async fn route_not_found(request: Request) -> Problem {
     let detail = format!(

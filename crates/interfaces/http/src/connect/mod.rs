@@ -11,7 +11,6 @@
 mod bodies;
 mod connectors;
 mod control;
-mod credentials;
 mod errors;
 mod file;
 mod offsets;
@@ -29,8 +28,8 @@ use axum::routing::{MethodRouter, any, get, post, put};
 use flotilla_client::{ErrorCode, WorkName};
 
 use crate::middleware::hosts::check_host;
-use crate::middleware::meters;
 use crate::middleware::origins::check_origin;
+use crate::middleware::{credentials, error_numbers, meters};
 use crate::problem::{Problem, method_not_allowed};
 use crate::state::HttpState;
 use crate::status::NodeStatus;
@@ -63,7 +62,7 @@ pub(super) fn routes(state: &HttpState, status: Arc<dyn NodeStatus>) -> Router {
         .layer(map_request(credentials::accept_basic))
         .layer(from_fn_with_state(origins, check_origin))
         .layer(from_fn_with_state(hosts, check_host))
-        .layer(map_response(errors::translate))
+        .layer(map_response(error_numbers::translate))
         .layer(from_fn(meters::count))
 }
 

@@ -1,12 +1,9 @@
 //! Warnings about properties that have no effect. Programs for Kafka Connect refuse unknown fields in bodies, but no headers.
 
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::HeaderMap;
 use flotilla_client::admin::ConnectorDescription;
 
-/// RFC 7234, section 5.5.
-const WARNING: HeaderName = HeaderName::from_static("warning");
-/// Maximum size of all warnings in a response, in bytes. Proxies often accept only 4 KiB of headers.
-const BYTES_MAX: usize = 2_000;
+use crate::warning_headers;
 
 /// Adds the warnings to a response, and logs them.
 pub(super) fn report(connector: &ConnectorDescription, headers: &mut HeaderMap) {
@@ -19,28 +16,5 @@ pub(super) fn report(connector: &ConnectorDescription, headers: &mut HeaderMap) 
     }
     let text = warnings.join("; ");
     tracing::warn!(connector = %connector.name, warnings = text, "some properties have no effect");
-    let mut size = 0;
-    for (index, warning) in warnings.iter().enumerate() {
-        size += warning.len();
-        if size > BYTES_MAX {
-            let left = warnings.len() - index;
-            headers.append(
-                WARNING,
-                value(&format!("{left} more: see the log of the node")),
-            );
-            return;
-        }
-        headers.append(WARNING, value(warning));
-    }
-}
-
-fn value(text: &str) -> HeaderValue {
-    let characters = text.chars().map(|character| match character {
-        '"' | '\\' => '\'',
-        ' '..='~' => character,
-        _ => '?',
-    });
-    let text: String = characters.collect();
-    HeaderValue::try_from(format!("299 flotilla \"{text}\""))
-        .expect("invariant: all characters are visible ASCII")
+    warning_headers::append(headers, &warnings);
 }

@@ -16,11 +16,11 @@ use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::HttpConfig;
-use crate::connect;
 use crate::middleware::meters;
 use crate::routes::{self, MetricsText};
 use crate::state::HttpState;
 use crate::status::NodeStatus;
+use crate::{connect, subjects};
 
 /// The HTTP port of one node.
 pub struct HttpServer {
@@ -52,6 +52,15 @@ impl HttpServer {
         Self {
             config: self.config.clone(),
             routes: connect::routes(&self.state, status),
+            state: self.state.clone(),
+        }
+    }
+
+    /// The server of the schema registry's REST interface, for another port. It shares as much as [`Self::kafka_connect`].
+    pub fn schema_registry(&self) -> Self {
+        Self {
+            config: self.config.clone(),
+            routes: subjects::routes(&self.state),
             state: self.state.clone(),
         }
     }

@@ -166,6 +166,7 @@ pub(crate) const CONFIG: HttpConfig = HttpConfig {
     allowed_origins: AllowedOrigins::none(),
     allowed_hosts: crate::AllowedHosts::All,
     connect_allowed_hosts: crate::AllowedHosts::All,
+    registry_allowed_hosts: crate::AllowedHosts::All,
     metrics_key: None,
     console: ConsoleConfig {
         has_authentication: false,

@@ -817,6 +817,14 @@ fn the_interface_of_kafka_connect_has_its_usual_port() {
 }
 
 #[test]
+fn schema_registry_listens_by_default_only_in_a_container() {
+    assert_eq!(Case::new().config().listen.registry, None);
+    let listen = Case::new().in_container().config().listen;
+    assert_eq!(listen.registry.unwrap().to_string(), "0.0.0.0:8081");
+    assert!(listen.automatic.contains(&"listen.registry"));
+}
+
+#[test]
 fn no_single_setting_closes_the_ports_of_a_container() {
     for (key, value) in [
         ("log.level", "debug"),

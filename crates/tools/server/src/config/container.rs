@@ -4,11 +4,15 @@
 use super::address::HostPort;
 use super::error::ConfigError;
 use super::kind::AUTO;
-use super::settings::{LISTEN_HOST, LISTEN_KAFKA};
+use super::settings::{LISTEN_HOST, LISTEN_KAFKA, LISTEN_REGISTRY};
 use super::written::{Origin, Value, Written};
 
 pub(super) fn set_defaults(written: &mut Written) -> Result<(), ConfigError> {
-    for (key, value) in [(LISTEN_HOST.key, "0.0.0.0"), (LISTEN_KAFKA.key, AUTO)] {
+    for (key, value) in [
+        (LISTEN_HOST.key, "0.0.0.0"),
+        (LISTEN_KAFKA.key, AUTO),
+        (LISTEN_REGISTRY.key, AUTO),
+    ] {
         written.set(
             key,
             Value::Text(value.to_owned()),

@@ -11,6 +11,8 @@ pub(super) const CLIENT_PORT: u16 = 7400;
 pub(super) const PEER_PORT: u16 = 7401;
 const HTTP_PORT: u16 = 7402;
 const TEXT_PORT: u16 = 7403;
+/// As in Confluent's Schema Registry.
+const REGISTRY_PORT: u16 = 8081;
 /// As in Kafka Connect.
 const CONNECT_PORT: u16 = 8083;
 /// As in Kafka.
@@ -26,6 +28,8 @@ pub(crate) struct ListenConfig {
     pub(crate) text: HostPort,
     /// Kafka Connect's REST interface.
     pub(crate) connect: Option<HostPort>,
+    /// The REST interface of the schema registry.
+    pub(crate) registry: Option<HostPort>,
     /// Kafka's protocol.
     pub(crate) kafka: Option<HostPort>,
     pub(crate) kafka_external: Option<HostPort>,
@@ -40,6 +44,7 @@ impl ListenConfig {
         let mut ports = ports
             .into_iter()
             .chain(&self.connect)
+            .chain(&self.registry)
             .chain(&self.kafka)
             .chain(&self.kafka_external);
         ports.all(HostPort::is_loopback)
@@ -71,6 +76,7 @@ impl ListenConfig {
             http: address(&settings::LISTEN_HTTP, HTTP_PORT),
             text: address(&settings::LISTEN_TEXT, TEXT_PORT),
             connect: optional(&settings::LISTEN_CONNECT, CONNECT_PORT),
+            registry: optional(&settings::LISTEN_REGISTRY, REGISTRY_PORT),
             kafka: optional(&settings::LISTEN_KAFKA, KAFKA_PORT),
             kafka_external: optional(&settings::LISTEN_KAFKA_EXTERNAL, KAFKA_EXTERNAL_PORT),
             automatic,
@@ -81,9 +87,10 @@ impl ListenConfig {
     }
 
     /// The ports that can be off, with their settings.
-    pub(super) fn optional_ports(&self) -> [(&'static str, &Option<HostPort>); 3] {
+    pub(super) fn optional_ports(&self) -> [(&'static str, &Option<HostPort>); 4] {
         [
             (settings::LISTEN_CONNECT.key, &self.connect),
+            (settings::LISTEN_REGISTRY.key, &self.registry),
             (settings::LISTEN_KAFKA.key, &self.kafka),
             (settings::LISTEN_KAFKA_EXTERNAL.key, &self.kafka_external),
         ]

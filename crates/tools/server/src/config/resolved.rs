@@ -460,6 +460,7 @@ fn http(
         allowed_origins: checked.get(&settings::HTTP_ALLOWED_ORIGINS),
         allowed_hosts: hosts(&listen.http),
         connect_allowed_hosts: hosts(listen.connect.as_ref().unwrap_or(&listen.http)),
+        registry_allowed_hosts: hosts(listen.registry.as_ref().unwrap_or(&listen.http)),
         console: super::console::resolve(checked),
         has_tls: tls.is_on(),
         body_bytes_max: to_usize(checked.get(&settings::HTTP_BODY_BYTES_MAX)),

@@ -131,6 +131,11 @@ settings! {
         resolved |config| config.listen.printed(&LISTEN_CONNECT, &config.listen.connect),
         "Listen address of Kafka Connect's REST interface, which manages the connectors. The port is 8083 if only a host \
          is set. The http settings also apply to this port.";
+    LISTEN_REGISTRY: OptionalPort = OptionalPort, "listen.registry", default Some(&"off"),
+        resolved |config| config.listen.printed(&LISTEN_REGISTRY, &config.listen.registry),
+        "Listen address of the schema registry's REST interface, for Confluent's serializers and tools. The port is 8081 if \
+         only a host is set. auto is that port, unless it is in use: then the node starts without it, and logs a warning. \
+         The image uses auto. The http settings also apply to this port.";
 
     LISTEN_KAFKA: OptionalPort = OptionalPort, "listen.kafka", default Some(&"off"),
         resolved |config| config.listen.printed(&LISTEN_KAFKA, &config.listen.kafka),

@@ -28,6 +28,7 @@ struct NodeAddresses {
     kafka: Option<String>,
     kafka_external: Option<String>,
     connect: Option<String>,
+    registry: Option<String>,
     peer: String,
 }
 
@@ -87,8 +88,16 @@ impl Addresses {
         format!("ready: bootstrap {} http {http}", self.bootstrap())
     }
 
-    fn table(&self) -> Table<6> {
-        let mut table = Table::new(["NODE", "GRPC", "KAFKA", "HTTP", "TEXT", "KAFKA CONNECT"]);
+    fn table(&self) -> Table<7> {
+        let mut table = Table::new([
+            "NODE",
+            "GRPC",
+            "KAFKA",
+            "HTTP",
+            "TEXT",
+            "KAFKA CONNECT",
+            "SCHEMA REGISTRY",
+        ]);
         let or_off = |address: Option<String>| address.unwrap_or_else(|| "off".to_owned());
         for node in &self.nodes {
             let kafka = join([&node.kafka, &node.kafka_external].into_iter().flatten());
@@ -99,6 +108,7 @@ impl Addresses {
                 node.http.clone(),
                 node.text.clone(),
                 or_off(node.connect.clone()),
+                or_off(node.registry.clone()),
             ]);
         }
         table
@@ -114,6 +124,7 @@ impl Addresses {
                 "kafka": node.kafka,
                 "kafka_external": node.kafka_external,
                 "connect": node.connect,
+                "registry": node.registry,
                 "peer": node.peer,
             })
         });
@@ -121,6 +132,7 @@ impl Addresses {
             "bootstrap": self.bootstrap(),
             "kafka": self.join(|node| node.kafka.as_ref()),
             "http": self.nodes[0].http,
+            "registry": self.join(|node| node.registry.as_ref()),
             "console": self.console(),
             "ca_file": self.authority.as_ref().map(|file| file.to_string_lossy()),
             "data_dir": self.data_directory.to_string_lossy(),
@@ -150,6 +162,7 @@ impl NodeAddresses {
             kafka: listen.kafka.as_ref().map(reachable),
             kafka_external: listen.kafka_external.as_ref().map(reachable),
             connect: listen.connect.as_ref().map(url),
+            registry: listen.registry.as_ref().map(url),
             peer: reachable(&listen.peer),
         }
     }

@@ -16,7 +16,9 @@ use super::addresses::Addresses;
 use super::error::DevError;
 use super::ports::{NodePorts, OptionalPorts, PORT_STEP, Reservations};
 use crate::args::DevArgs;
-use crate::config::settings::{ARCHIVE_URL, LISTEN_CONNECT, LISTEN_KAFKA, LISTEN_KAFKA_EXTERNAL};
+use crate::config::settings::{
+    ARCHIVE_URL, LISTEN_CONNECT, LISTEN_KAFKA, LISTEN_KAFKA_EXTERNAL, LISTEN_REGISTRY,
+};
 use crate::config::{self, Sources};
 
 const HOST: &str = "127.0.0.1";
@@ -105,6 +107,7 @@ impl Plan {
     fn add_node(&mut self, id: u16, base_port: u16) -> Result<(), DevError> {
         let wanted = OptionalPorts {
             connect: self.setting(LISTEN_CONNECT.key).is_none(),
+            registry: self.setting(LISTEN_REGISTRY.key).is_none(),
             kafka: self.setting(LISTEN_KAFKA.key).is_none(),
         };
         let ports = match base_port {
@@ -244,16 +247,13 @@ impl Plan {
         set("listen", "peer", integer(node.ports.peer));
         set("listen", "http", integer(node.ports.http));
         set("listen", "text", integer(node.ports.text));
-        set(
-            "listen",
-            "connect",
-            node.ports.connect.map_or_else(|| "off".into(), integer),
-        );
-        set(
-            "listen",
-            "kafka",
-            node.ports.kafka.map_or_else(|| "off".into(), integer),
-        );
+        for (name, port) in [
+            ("connect", node.ports.connect),
+            ("registry", node.ports.registry),
+            ("kafka", node.ports.kafka),
+        ] {
+            set("listen", name, port.map_or_else(|| "off".into(), integer));
+        }
         // Endpoints and pages on this machine are what a developer has.
         set("outbound", "allowed_networks", "127.0.0.0/8,::1".into());
         set("http", "allowed_origins", LOCAL_PAGES.into());
@@ -301,6 +301,7 @@ impl NodePlan {
     fn own_value(&self, key: &str, value: &str) -> String {
         let keys = [
             LISTEN_CONNECT.key,
+            LISTEN_REGISTRY.key,
             LISTEN_KAFKA.key,
             LISTEN_KAFKA_EXTERNAL.key,
         ];
@@ -415,6 +416,8 @@ mod tests {
             );
             let connect = config.listen.connect.map(|address| address.port);
             assert_eq!(connect, node.ports.connect);
+            let registry = config.listen.registry.map(|address| address.port);
+            assert_eq!(registry, node.ports.registry);
             let kafka = config.listen.kafka.map(|address| address.port);
             assert_eq!(kafka, node.ports.kafka);
             assert!(config.storage.data_dir.is_absolute());

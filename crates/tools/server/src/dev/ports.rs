@@ -12,6 +12,8 @@ pub(super) const PORT_STEP: u16 = 10;
 /// Distance between the first port of a node and its port for Kafka Connect's REST interface, which is 8083 on the first
 /// node by default.
 pub(super) const CONNECT_DISTANCE: u16 = 683;
+/// The same for the port of the schema registry, which is 8081 on the first node by default.
+const REGISTRY_DISTANCE: u16 = 681;
 /// The same for the port for Kafka's clients, which is 9092 on the first node by default.
 const KAFKA_DISTANCE: u16 = 1_692;
 
@@ -19,6 +21,7 @@ const KAFKA_DISTANCE: u16 = 1_692;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OptionalPorts {
     pub(super) connect: bool,
+    pub(super) registry: bool,
     pub(super) kafka: bool,
 }
 
@@ -29,6 +32,7 @@ pub(super) struct NodePorts {
     pub(super) http: u16,
     pub(super) text: u16,
     pub(super) connect: Option<u16>,
+    pub(super) registry: Option<u16>,
     pub(super) kafka: Option<u16>,
 }
 
@@ -38,7 +42,7 @@ pub(super) struct NodePorts {
 pub(super) struct Reservations(Vec<TcpSocket>);
 
 impl NodePorts {
-    /// Other programs use ports 8083 and 9092 too, above all Kafka itself. The cluster works without these interfaces.
+    /// Other programs use ports 8081, 8083 and 9092 too, above all Kafka itself. The cluster works without these interfaces.
     pub(super) fn from_first(first: u16, wanted: OptionalPorts, node: &str) -> Self {
         let find = |distance, interface| {
             let problem = match first.checked_add(distance) {
@@ -56,6 +60,9 @@ impl NodePorts {
         let connect = wanted
             .connect
             .then(|| find(CONNECT_DISTANCE, "Kafka Connect's REST interface"));
+        let registry = wanted
+            .registry
+            .then(|| find(REGISTRY_DISTANCE, "the schema registry's REST interface"));
         let kafka = wanted
             .kafka
             .then(|| find(KAFKA_DISTANCE, "Kafka's clients"));
@@ -65,6 +72,7 @@ impl NodePorts {
             http: first + 2,
             text: first + 3,
             connect: connect.flatten(),
+            registry: registry.flatten(),
             kafka: kafka.flatten(),
         }
     }
@@ -76,6 +84,7 @@ impl NodePorts {
             http: reservations.add()?,
             text: reservations.add()?,
             connect: wanted.connect.then(|| reservations.add()).transpose()?,
+            registry: wanted.registry.then(|| reservations.add()).transpose()?,
             kafka: wanted.kafka.then(|| reservations.add()).transpose()?,
         })
     }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The HTTP port is opened first and closed last, so that monitoring sees the state of the node all the time. The port of
-//! Kafka Connect's REST interface is opened and closed with it. All other ports are reserved at the beginning, so a port
+//! The other REST interfaces are opened and closed with it. All other ports are reserved at the beginning, so a port
 //! that is in use is an error before any data is changed. They accept connections only when the node can serve them.
 
 mod callers;
@@ -87,7 +87,12 @@ pub(crate) async fn run(
         observation.metrics(),
     );
     let connect = http.kafka_connect(status.clone());
-    let servers = [(http, Some(ports.http)), (connect, ports.connect)];
+    let registry = http.schema_registry();
+    let servers = [
+        (http, Some(ports.http)),
+        (connect, ports.connect),
+        (registry, ports.registry),
+    ];
     open_http_ports(servers, keyring, &tasks, &last)?;
     tasks.spawn(keep_metrics_small(recorder, last.clone()));
 
@@ -201,7 +206,7 @@ fn keep_certificates_fresh(
 
 /// Opens those of the HTTP ports that are configured.
 fn open_http_ports(
-    servers: [(HttpServer, Option<ReservedPort>); 2],
+    servers: [(HttpServer, Option<ReservedPort>); 3],
     keyring: Option<&Arc<Keyring>>,
     tasks: &TaskTracker,
     stop: &CancellationToken,

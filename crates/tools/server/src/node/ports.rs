@@ -20,6 +20,7 @@ pub(super) struct Ports {
     pub(super) http: ReservedPort,
     pub(super) text: ReservedPort,
     pub(super) connect: Option<ReservedPort>,
+    pub(super) registry: Option<ReservedPort>,
     pub(super) kafka: Vec<(KafkaListener, ReservedPort)>,
 }
 
@@ -28,6 +29,13 @@ pub(super) struct ReservedPort {
     socket: TcpSocket,
     name: PortName,
     conditions: Conditions,
+}
+
+/// What an optional port serves.
+enum Interface {
+    Connect,
+    Registry,
+    Kafka(KafkaListener),
 }
 
 /// The address of a port, with its setting and flag for error messages.
@@ -58,6 +66,7 @@ impl Ports {
             http: reserve(&listen.http, "listen.http", "listen-http").await?,
             text: reserve(&listen.text, "listen.text", "set listen.text=PORT").await?,
             connect: None,
+            registry: None,
             kafka: Vec::new(),
         };
         let mut optional = [
@@ -65,28 +74,35 @@ impl Ports {
                 &mut listen.connect,
                 "listen.connect",
                 "set listen.connect=PORT",
-                None,
+                Interface::Connect,
+            ),
+            (
+                &mut listen.registry,
+                "listen.registry",
+                "set listen.registry=PORT",
+                Interface::Registry,
             ),
             (
                 &mut listen.kafka,
                 "listen.kafka",
                 "set listen.kafka=PORT",
-                Some(KafkaListener::Main),
+                Interface::Kafka(KafkaListener::Main),
             ),
             (
                 &mut listen.kafka_external,
                 "listen.kafka_external",
                 "set listen.kafka_external=PORT",
-                Some(KafkaListener::External),
+                Interface::Kafka(KafkaListener::External),
             ),
         ];
         // Automatic ports yield to the others.
         optional.sort_by_key(|(_, setting, ..)| listen.automatic.contains(setting));
-        for (chosen, setting, flag, listener) in optional {
+        for (chosen, setting, flag, interface) in optional {
             let Some(address) = chosen else { continue };
-            match (reserve(address, setting, flag).await, listener) {
-                (Ok(port), Some(listener)) => ports.kafka.push((listener, port)),
-                (Ok(port), None) => ports.connect = Some(port),
+            match (reserve(address, setting, flag).await, interface) {
+                (Ok(port), Interface::Kafka(listener)) => ports.kafka.push((listener, port)),
+                (Ok(port), Interface::Connect) => ports.connect = Some(port),
+                (Ok(port), Interface::Registry) => ports.registry = Some(port),
                 (Err(error), _) if listen.automatic.contains(&setting) => {
                     tracing::warn!("the node starts without {setting}: {}", ErrorChain(&error));
                     *chosen = None;

@@ -13,6 +13,7 @@ pub struct Ports {
     pub http: SocketAddr,
     pub text: SocketAddr,
     pub kafka: SocketAddr,
+    pub registry: SocketAddr,
 }
 
 impl Ports {
@@ -24,6 +25,7 @@ impl Ports {
             http: next_address(address)?,
             text: next_address(address)?,
             kafka: next_address(address)?,
+            registry: next_address(address)?,
         })
     }
 }
@@ -41,10 +43,11 @@ mod tests {
             http,
             text,
             kafka,
+            registry,
         } = Ports::find(address).unwrap();
-        let mut ports = vec![client, peer, http, text, kafka];
+        let mut ports = vec![client, peer, http, text, kafka, registry];
         ports.dedup();
-        assert_eq!(ports.len(), 5);
+        assert_eq!(ports.len(), 6);
         assert!(ports.iter().all(|port| port.ip() == address));
     }
 }

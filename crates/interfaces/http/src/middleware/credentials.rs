@@ -1,4 +1,4 @@
-//! Basic credentials (RFC 7617). Many programs for Kafka Connect have no other ones.
+//! Basic credentials (RFC 7617). Many programs for Kafka Connect and for schema registries have no other ones.
 
 use axum::extract::Request;
 use axum::http::{HeaderValue, header};
@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 pub(super) const CHALLENGE: HeaderValue = HeaderValue::from_static("Basic realm=\"flotilla\"");
 
 /// Uses the password of Basic credentials as the token or the API key. The user name has no meaning.
-pub(super) async fn accept_basic(mut request: Request) -> Request {
+pub(crate) async fn accept_basic(mut request: Request) -> Request {
     let headers = request.headers_mut();
     if let Some(bearer) = headers.get(header::AUTHORIZATION).and_then(bearer) {
         headers.insert(header::AUTHORIZATION, bearer);
