@@ -1,0 +1,17 @@
+//! Avro, Protobuf and JSON Schema behind one type, and the frame with which a record names its schema.
+//!
+//! This crate does no I/O, and knows neither subjects nor topics. Callers control the cost of parsing, comparing and decoding,
+//! so these must not run on threads that serve requests.
+
+mod decimals;
+mod error;
+mod framing;
+mod json_schema;
+mod part;
+mod schema;
+
+pub use decimals::Decimals;
+pub use error::{DecodeError, EncodeError, ParseError};
+pub use framing::{Framed, FramingError, SchemaKey, prefix};
+pub use part::Part;
+pub use schema::Schema;
