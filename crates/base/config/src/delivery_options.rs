@@ -3,14 +3,16 @@
 
 use flotilla_types::GroupId;
 
-use crate::DeliveryMode;
 use crate::key_table::{Key, key_table};
 use crate::subscription_values as values;
+use crate::{Decoding, DeliveryMode};
 
 /// How a subscription delivers, and how it reacts to refusals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeliveryOptions {
+    /// `decode`: `none`, `filter` to decode records for the filter, or `body` to deliver JSON too; default `none`.
+    pub decode: Decoding,
     /// `delivery`: `push` to an endpoint, or `pull` for a queue; default `push`.
     pub mode: DeliveryMode,
     /// `outage_after`: number of different messages that the endpoint refuses in a row before it counts as down. 2 to
@@ -22,12 +24,14 @@ pub struct DeliveryOptions {
 
 key_table! {
     DeliveryOptions:
+    DeliveryOptions::DECODE_KEY => decode = Decoding::None, values::DECODING;
     DeliveryOptions::MODE_KEY => mode = DeliveryMode::Push, values::DELIVERY_MODE;
     "outage_after" => outage_after = Some(10), values::OUTAGE_COUNT_OR_OFF;
     DeliveryOptions::SHARE_GROUP_KEY => share_group = None, values::GROUP_OR_OFF;
 }
 
 impl DeliveryOptions {
+    pub const DECODE_KEY: &str = "decode";
     pub const MODE_KEY: &str = "delivery";
     pub const SHARE_GROUP_KEY: &str = "share_group";
     pub(crate) const TABLE: &[Key<Self>] = TABLE;

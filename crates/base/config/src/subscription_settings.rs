@@ -14,10 +14,11 @@ const OFF: &str = "off";
 /// The endpoint in the [`SubscriptionConfig`] of a queue. Clients of earlier releases cannot list a subscription without one.
 const QUEUE_ENDPOINT: &str = "http://queue.invalid/";
 /// The keys that have an effect in a queue.
-const QUEUE_KEYS: [&str; 13] = [
+const QUEUE_KEYS: [&str; 14] = [
     "attempt_timeout_ms",
     "backoff_max_ms",
     "backoff_min_ms",
+    DeliveryOptions::DECODE_KEY,
     DeliveryOptions::MODE_KEY,
     "filter",
     "max_attempts",

@@ -12,7 +12,8 @@ use crate::limits::{
     SUBSCRIPTION_IN_FLIGHT_MAX,
 };
 use crate::{
-    DeliveryMode, DeliveryOrder, FixedHeader, MessageFormat, RetryPolicy, SubscriptionSecret,
+    Decoding, DeliveryMode, DeliveryOrder, FixedHeader, MessageFormat, RetryPolicy,
+    SubscriptionSecret,
 };
 
 const OFF: &str = "off";
@@ -34,6 +35,11 @@ pub(crate) const BACKOFF: Syntax<Duration> = Syntax::new(
     |text| millis(text, RETRY_DELAY_MS_MAX),
     print_millis,
 );
+
+pub(crate) const DECODING: Syntax<Decoding> =
+    Syntax::new("none, filter or body", Decoding::parse, |decoding| {
+        decoding.as_str().to_owned()
+    });
 
 pub(crate) const DELIVERY_MODE: Syntax<DeliveryMode> =
     Syntax::new("push or pull", DeliveryMode::parse, |mode| {

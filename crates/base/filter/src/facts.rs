@@ -39,6 +39,14 @@ pub struct Facts<'a> {
     pub value: Option<&'a [u8]>,
 }
 
+/// How expressions see the key of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyFormat {
+    Text,
+    /// The key was decoded.
+    Json,
+}
+
 impl Facts<'_> {
     /// The size of the key, the headers and the value.
     pub(crate) fn bytes(&self) -> usize {
@@ -55,14 +63,19 @@ impl Facts<'_> {
         }
     }
 
+    /// Like [`add_to`](Self::add_to), for a key that is JSON. Expressions see its structure.
+    pub(crate) fn add_with_json_key(&self, context: &mut Context<'_, '_>, names: &[&'static str]) {
+        self.add_to(context, names);
+        if names.contains(&KEY) {
+            context.add_variable_from_value(KEY, json_or_null(self.key));
+        }
+    }
+
     fn value_of(&self, name: &str) -> Value {
         match name {
             HEADERS => self.header_map(),
             KEY => text_or_null(self.key),
-            MESSAGE => {
-                let json = serde_json::from_slice(self.value.unwrap_or_default());
-                json.map_or(Value::Null, from_json)
-            }
+            MESSAGE => json_or_null(self.value),
             OFFSET => number(self.offset),
             PARTITION => Value::Int(self.partition.into()),
             PUBLISH_TIME => text(&self.publish_time.to_rfc_3339().unwrap_or_default()),
@@ -88,6 +101,11 @@ fn text(value: &str) -> Value {
 fn text_or_null(bytes: Option<&[u8]>) -> Value {
     let value = bytes.and_then(|bytes| std::str::from_utf8(bytes).ok());
     value.map_or(Value::Null, text)
+}
+
+fn json_or_null(bytes: Option<&[u8]>) -> Value {
+    let json = serde_json::from_slice(bytes.unwrap_or_default());
+    json.map_or(Value::Null, from_json)
 }
 
 fn number(value: u64) -> Value {

@@ -10,9 +10,10 @@ use flotilla_types::limits::FILTER_BYTES_MAX;
 use crate::budget::Budget;
 use crate::check::{check, too_deep};
 use crate::estimate::check_cost;
+use crate::facts::{KEY, MESSAGE};
 use crate::limits::{FILTER_DEPTH_MAX, FILTER_STEPS_BASE, FILTER_STEPS_MAX, FILTER_STEPS_PER_BYTE};
 use crate::metering::{EvaluationError, MeteredExpression};
-use crate::{Facts, FilterError, OverBudget};
+use crate::{Facts, FilterError, KeyFormat, OverBudget};
 
 static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let environment = Env::stdlib().with_optional_support(false);
@@ -35,6 +36,15 @@ pub struct Filter {
     expression: MeteredExpression,
     /// The properties of a message that the expression uses.
     names: Vec<&'static str>,
+}
+
+/// The result of an expression, with its cause.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Evaluation {
+    True,
+    False,
+    /// It counts as false. The text can quote the message.
+    Error(String),
 }
 
 impl Filter {
@@ -69,6 +79,16 @@ impl Filter {
         &self.text
     }
 
+    /// Whether the expression uses `key`.
+    pub fn reads_key(&self) -> bool {
+        self.names.contains(&KEY)
+    }
+
+    /// Whether the expression uses `message`.
+    pub fn reads_message(&self) -> bool {
+        self.names.contains(&MESSAGE)
+    }
+
     /// Whether the expression is true for a message. An error counts as false, for example a missing field.
     ///
     /// This can take seconds, so it must not run on a thread that serves requests.
@@ -88,10 +108,56 @@ impl Filter {
 
     /// The error that [`evaluate_until`](Self::evaluate_until) counts as false, if there is one. This takes as long.
     pub fn error_for(&self, facts: &Facts<'_>, is_abandoned: fn() -> bool) -> Option<String> {
-        let result = self.evaluate_within(facts, budget_for(facts, is_abandoned));
-        let mut text = result.ok()?.err()?.to_string();
-        text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX));
-        Some(text)
+        match self.explain(facts, KeyFormat::Text, is_abandoned) {
+            Ok(Evaluation::Error(error)) => Some(error),
+            Ok(Evaluation::True | Evaluation::False) | Err(_) => None,
+        }
+    }
+
+    /// Like [`evaluate_until`](Self::evaluate_until), and tells an error from false.
+    pub fn explain(
+        &self,
+        facts: &Facts<'_>,
+        key: KeyFormat,
+        is_abandoned: fn() -> bool,
+    ) -> Result<Evaluation, OverBudget> {
+        let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
+        match key {
+            KeyFormat::Text => facts.add_to(&mut context, &self.names),
+            KeyFormat::Json => facts.add_with_json_key(&mut context, &self.names),
+        }
+        Ok(
+            match self
+                .expression
+                .evaluate(context, budget_for(facts, is_abandoned))?
+            {
+                Ok(true) => Evaluation::True,
+                Ok(false) => Evaluation::False,
+                Err(error) => {
+                    let mut text = error.to_string();
+                    text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX));
+                    Evaluation::Error(text)
+                }
+            },
+        )
+    }
+
+    /// The result, if the other properties decide it whatever `message` is. This takes as long as
+    /// [`evaluate_until`](Self::evaluate_until).
+    pub fn evaluate_without_message(
+        &self,
+        facts: &Facts<'_>,
+        is_abandoned: fn() -> bool,
+    ) -> Option<bool> {
+        // An undefined name is an error, which `&&` and `||` ignore only if their other operand decides.
+        let mut names = self.names.clone();
+        names.retain(|name| *name != MESSAGE);
+        let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
+        facts.add_to(&mut context, &names);
+        let result = self
+            .expression
+            .evaluate(context, budget_for(facts, is_abandoned));
+        result.ok()?.ok()
     }
 
     /// The result of [`evaluate`](Self::evaluate), if it takes so little time that any thread can compute it.
@@ -217,6 +283,34 @@ mod tests {
             "message == null && headers.region == 'eu'",
             "not JSON"
         ));
+    }
+
+    #[test]
+    fn result_without_the_message_is_known_only_if_other_properties_decide() {
+        for (expression, expected) in [
+            ("headers.region == 'us' && message.amount > 1", Some(false)),
+            ("message.amount > 1 && headers.region == 'us'", Some(false)),
+            ("message.amount > 1 || headers.region == 'eu'", Some(true)),
+            ("headers.region == 'eu' && message.amount > 1", None),
+            ("message != null && message.amount > 1", None),
+            ("has(message.amount)", None),
+            ("message.items.exists(item, item == 1)", None),
+            ("[1].exists(item, item == 2) || 1 in [message]", None),
+        ] {
+            let result = with_facts(expression, "{}", |filter, facts| {
+                filter.evaluate_without_message(facts, || false)
+            });
+            assert_eq!(result, expected, "{expression}");
+        }
+    }
+
+    #[test]
+    fn decoded_key_has_fields() {
+        let evaluation = with_facts("key.id == 7", "{}", |filter, facts| {
+            let key = Some(&br#"{"id":7}"#[..]);
+            filter.explain(&Facts { key, ..*facts }, KeyFormat::Json, || false)
+        });
+        assert_eq!(evaluation, Ok(Evaluation::True));
     }
 
     #[test]

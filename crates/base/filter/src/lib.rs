@@ -15,5 +15,5 @@ mod limits;
 mod metering;
 
 pub use error::{FilterError, OverBudget};
-pub use facts::Facts;
-pub use filter::Filter;
+pub use facts::{Facts, KeyFormat};
+pub use filter::{Evaluation, Filter};

@@ -31,6 +31,8 @@ pub struct Demand {
     pub bytes_max: usize,
     /// Empty for all.
     pub partitions: BTreeSet<PartitionIndex>,
+    /// Whether it wants the messages as they were published, even if the queue decodes them.
+    pub wants_original: bool,
     /// When the worker gets an empty response.
     pub deadline: Instant,
 }

@@ -4,6 +4,7 @@ use flotilla_client::admin::{ClusterSurvey, NodeReport, QuotaUsage, Surveyor, Tr
 use flotilla_client::internal::SCHEDULED_TOPIC;
 use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 
+use crate::decoding::{self, UndecodedKeys};
 use crate::findings::{Finding, Findings, Severity};
 use crate::{
     access_rules, conditions, nodes, placement, recoveries, topics, transactions, visibility, work,
@@ -16,6 +17,7 @@ pub struct Examination {
     /// Empty if the caller may not list them.
     rules: Result<Vec<String>, ClientError>,
     transactions: Result<Vec<TransactionSummary>, ClientError>,
+    undecoded_keys: Result<UndecodedKeys, ClientError>,
     /// The kinds of things of which the caller may not describe all.
     partly_hidden: Vec<&'static str>,
     /// Of the caller. `None` if the conditions of the nodes show all quotas.
@@ -50,8 +52,10 @@ impl Examination {
             Err(error) if error.code() == ErrorCode::PermissionDenied => Ok(Vec::new()),
             rules => rules,
         };
+        let survey = survey?;
         Ok(Self {
-            survey: survey?,
+            undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
+            survey,
             nodes,
             rules,
             transactions,
@@ -72,8 +76,10 @@ impl Examination {
             Box::pin(admin.list_transactions()),
             Box::pin(admin.describe_quota_usage(None))
         );
+        let survey = survey?;
         Ok(Self {
-            survey: survey?,
+            undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
+            survey,
             nodes: Ok(Vec::new()),
             rules: Ok(Vec::new()),
             transactions,
@@ -102,6 +108,9 @@ impl Examination {
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
+        if let Ok(undecoded) = &self.undecoded_keys {
+            decoding::examine(&mut findings, undecoded);
+        }
         let unfinished = self.transactions.as_deref().unwrap_or_default();
         transactions::examine(&mut findings, unfinished);
         crate::kept_connectors::examine(&mut findings, survey);
@@ -130,6 +139,7 @@ impl Examination {
             ("consumer groups", survey.lags.as_ref().err()),
             ("transactions", self.transactions.as_ref().err()),
             ("subscriptions", survey.subscriptions.as_ref().err()),
+            ("filters", self.undecoded_keys.as_ref().err()),
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),
             ("recoveries", recoveries.err()),

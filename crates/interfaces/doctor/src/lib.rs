@@ -5,6 +5,7 @@
 mod access_rules;
 mod command;
 mod conditions;
+mod decoding;
 mod duration;
 mod examination;
 mod findings;

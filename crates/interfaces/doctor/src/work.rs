@@ -122,6 +122,8 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
             } else if state.detail.contains("cannot write to") {
                 let command = about("topic describe", dead_letter_topic(name), "");
                 finding.remedy("correct the schema or the settings of its dead-letter topic; delivery continues by itself", command);
+            } else if state.detail.contains("messages wait for their schema") {
+                finding.remedy("see its owner, and solve the problem that is named; delivery continues by itself", describe);
             } else if !subscription.config.has_endpoint() {
                 finding.remedy("see its state and its settings", describe);
             } else {

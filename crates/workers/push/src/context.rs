@@ -8,6 +8,7 @@ use flotilla_types::WorkName;
 use flotilla_worker::Clock;
 use tokio::sync::watch;
 
+use crate::decoding::Decider;
 use crate::progress::{FormerIds, Origin};
 
 pub(crate) type OwnedSubscription = DetailedSubscription;
@@ -21,6 +22,7 @@ pub(crate) struct Context {
     pub(crate) node_client: Client,
     /// Client with the identity of the subscription's owner.
     pub(crate) client: Client,
+    pub(crate) decider: Decider,
     /// The subscription with the latest decision about the rights of its owner.
     pub(crate) access: watch::Receiver<OwnedSubscription>,
     /// The messages whose ids have no suffix. `None` until all nodes are upgraded: then none has one.

@@ -87,12 +87,12 @@ impl Filtering {
 pub(crate) async fn selects(
     share: &Share,
     filter: &Arc<Filter>,
-    record: &ConsumerRecord,
+    record: &Arc<ConsumerRecord>,
 ) -> Result<bool, OverBudget> {
     consume_budget().await;
     match filter.evaluate_briefly(&facts(record)) {
         Some(is_selected) => Ok(is_selected),
-        None => in_background(share, Arc::clone(filter), Arc::new(record.clone())).await,
+        None => in_background(share, Arc::clone(filter), Arc::clone(record)).await,
     }
 }
 
@@ -100,7 +100,7 @@ pub(crate) async fn selects(
 pub(crate) async fn error_for(
     share: &Share,
     filter: Arc<Filter>,
-    record: ConsumerRecord,
+    record: Arc<ConsumerRecord>,
 ) -> Option<String> {
     let evaluate = move || filter.error_for(&facts(&record), is_abandoned);
     flotilla_compute::run(share, evaluate).await.unwrap_or(None)
@@ -117,7 +117,7 @@ async fn in_background(
     evaluated.await.unwrap_or(Ok(true))
 }
 
-fn facts(record: &ConsumerRecord) -> Facts<'_> {
+pub(crate) fn facts(record: &ConsumerRecord) -> Facts<'_> {
     Facts {
         topic: record.topic.as_str(),
         partition: record.partition.get(),

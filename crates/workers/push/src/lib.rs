@@ -11,9 +11,9 @@
 //! The outcomes are saved in the progress topic, in batches. After a failure, another node repeats only the
 //! attempts whose outcome was not saved.
 //!
-//! `delivery` coordinates the parts. A message goes from `reading` to the `backlog`, and through `filtering` to `attempts`,
-//! which call the `endpoint` within the limits of `throttle`. After a failed attempt, `retries` schedules it again or
-//! hands it to `dead_letters`. `progress` stores the outcomes. In a queue, `leases` takes the place of `attempts`.
+//! `delivery` coordinates the parts. A message goes from `reading` to the `backlog`, and through `filtering` or `decoding`
+//! to `attempts`, which call the `endpoint` within the limits of `throttle`. After a failed attempt, `retries` schedules it again
+//! or hands it to `dead_letters`. `progress` stores the outcomes. In a queue, `leases` takes the place of `attempts`.
 //!
 //! This crate does not depend on the broker. It uses the public client, and gets the calls of queues from the local interface.
 
@@ -22,6 +22,7 @@ mod attempts;
 mod backlog;
 mod context;
 mod dead_letters;
+mod decoding;
 mod delivery;
 mod endpoint;
 mod expiry;

@@ -246,6 +246,11 @@ impl Report {
         tracing::warn!(subscription = %self.name, %partition, %offset, %error, "the filter is too expensive: the message becomes a dead letter");
     }
 
+    /// The reasons can quote the messages, so they are not logged.
+    pub(crate) fn note_undecodable(&self, count: usize) {
+        tracing::warn!(subscription = %self.name, count, "messages cannot be decoded: they become dead letters, which have the reason");
+    }
+
     /// Counts messages that expired before they were delivered.
     pub(crate) fn note_expired(&self, count: u64) {
         self.gauges.expired.increment(count);

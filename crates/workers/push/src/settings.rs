@@ -9,6 +9,7 @@ use flotilla_filter::{Filter, FilterError};
 use tokio::sync::watch;
 
 use crate::context::OwnedSubscription;
+use crate::decoding::Rules;
 use crate::endpoint::{Recipient, Recipients};
 use crate::report::Report;
 
@@ -23,7 +24,7 @@ pub(crate) struct Settings {
     refusal: Option<String>,
     recipients: Recipients,
     recipient: Arc<Recipient>,
-    filter: Option<Arc<Filter>>,
+    rules: Rules,
     /// A filter that another release has accepted, and why this one does not.
     refused_filter: Option<(String, FilterError)>,
 }
@@ -55,7 +56,7 @@ impl Settings {
             refusal: owned.owner.refusal,
             recipients,
             recipient: Arc::new(recipient),
-            filter: None,
+            rules: Rules::default(),
             refused_filter: None,
         }
     }
@@ -90,8 +91,8 @@ impl Settings {
         &self.recipient
     }
 
-    pub(crate) fn filter(&self) -> Option<&Arc<Filter>> {
-        self.filter.as_ref()
+    pub(crate) fn rules(&self) -> &Rules {
+        &self.rules
     }
 
     /// Whether the owner lacks a right that the subscription needs.
@@ -126,7 +127,7 @@ impl Settings {
     }
 
     /// Loads the filter, the secrets and the certificates. Reports a problem while one of them cannot be read, or the
-    /// owner lacks a right, which suspends delivery. Returns whether the filter has changed.
+    /// owner lacks a right, which suspends delivery. Returns whether the rules have changed.
     pub(crate) fn load(&mut self, report: &mut Report) -> bool {
         report.note_access(self.is_refused());
         if let Some(refusal) = &self.refusal {
@@ -147,7 +148,9 @@ impl Settings {
                 "no message is delivered until the filter is changed or removed: {error}"
             )),
         }
-        filter.unwrap_or(false)
+        let decoding = self.details.delivery.decode;
+        let is_other_decoding = std::mem::replace(&mut self.rules.decoding, decoding) != decoding;
+        filter.unwrap_or(false) || is_other_decoding
     }
 
     /// Parses the filter if it is new, and returns whether it is.
@@ -156,17 +159,18 @@ impl Settings {
         let is_new = match &self.refused_filter {
             Some((text, error)) if Some(text.as_str()) == wanted => return Err(error.clone()),
             Some(_) => true,
-            None => self.filter.as_deref().map(Filter::text) != wanted,
+            None => self.rules.filter.as_deref().map(Filter::text) != wanted,
         };
         if !is_new {
             return Ok(false);
         }
         // The previous filter must not decide which expiring messages are kept.
-        (self.filter, self.refused_filter) = (None, None);
+        self.rules.filter = None;
+        self.refused_filter = None;
         if let Some(text) = wanted {
             let parsed = Filter::parse(text)
                 .inspect_err(|error| self.refused_filter = Some((text.to_owned(), error.clone())));
-            self.filter = Some(Arc::new(parsed?));
+            self.rules.filter = Some(Arc::new(parsed?));
         }
         Ok(true)
     }

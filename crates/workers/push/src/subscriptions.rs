@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::context::{Context, OwnedSubscription};
+use crate::decoding::Decider;
 use crate::delivery::Delivery;
 use crate::endpoint::{Recipients, Secrets};
 use crate::leases::{self, Leases};
@@ -145,12 +146,14 @@ impl Push {
             let queue = (&name, subscription.created_at);
             Leases::take_over(self.config.node, ownership, calls, queue, handed)
         });
+        let client = match owner_rights(&owned.owner).principal.clone() {
+            Some(owner) => self.client.on_behalf_of(owner),
+            None => self.client.clone(),
+        };
         let context = Context {
             node_client: self.client.clone(),
-            client: match owner_rights(&owned.owner).principal.clone() {
-                Some(owner) => self.client.on_behalf_of(owner),
-                None => self.client.clone(),
-            },
+            decider: Decider::new(&client),
+            client,
             access: assignment.config.clone(),
             former_ids: progress.ledger().former_ids.clone(),
             outbound: self.config.outbound.clone(),
@@ -178,6 +181,7 @@ impl Push {
             ownership: Arc::clone(&assignment.ownership),
             node_client: context.node_client.clone(),
             client: context.client.clone(),
+            decider: context.decider.clone(),
             clock: Arc::clone(&context.clock),
             recorder: recorder.clone(),
             states,

@@ -24,8 +24,9 @@ use crate::core::origin::Origin;
 /// The keys of a subscription that decide who receives its secrets.
 const RECIPIENT_KEYS: [&str; 3] = ["endpoint", "oauth_token_url", "tls_ca"];
 /// With the secrets and the keys above, these decide which data is sent, and with which authority.
-const CONTENT_KEYS: [&str; 8] = [
+const CONTENT_KEYS: [&str; 9] = [
     "basic_user",
+    "decode",
     "filter",
     "oauth_audience",
     "oauth_client_auth",

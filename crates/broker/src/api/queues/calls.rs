@@ -117,6 +117,7 @@ impl OwnerCall for v1::ReceiveRequest {
             worker: self.worker.into(),
             messages_max: self.max_messages.max(1) as usize,
             bytes_max: self.max_bytes as usize,
+            wants_original: self.original,
             partitions: self
                 .partitions
                 .into_iter()

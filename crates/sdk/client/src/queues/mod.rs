@@ -125,6 +125,7 @@ impl Queue {
                 max_wait_ms: wait.as_micros().div_ceil(1_000) as u32,
                 worker: options.worker.clone(),
                 partitions: Vec::new(),
+                original: false,
                 settlements: settlements.iter().map(Settlement::to_message).collect(),
             }
         });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
-use flotilla_client::{DeliveryMode, DeliveryOrder, MessageFormat, RetryPolicy};
+use flotilla_client::{Decoding, DeliveryMode, DeliveryOrder, MessageFormat, RetryPolicy};
 use flotilla_config::subscription_spelling::exact_settings;
 
 use crate::error::CommandError;
@@ -47,6 +47,10 @@ pub(super) struct ConfigOptions {
     /// Deliver only the messages for which this CEL expression is true, such as "message.amount > 100"
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
+    /// Use of the schema registry: none, filter (the filter sees the decoded key and value), or body (also deliver JSON)
+    /// [default: none]
+    #[arg(long, value_name = "WHAT", value_parser = parse_decoding)]
+    decode: Option<Decoding>,
     /// Headers of the requests: plain, or cloudevents for the attributes of CloudEvents too [default: plain]
     #[arg(long, value_name = "FORMAT", value_parser = parse_format)]
     format: Option<MessageFormat>,
@@ -66,6 +70,7 @@ impl ConfigOptions {
         let policy = self.retry_policy.map(RetryPolicy::as_str);
         let ordering = self.ordering.map(DeliveryOrder::as_str);
         let format = self.format.map(MessageFormat::as_str);
+        let decode = self.decode.map(Decoding::as_str);
         let secrets = (!self.signing_secret.is_empty()).then(|| self.signing_secret.join(","));
         let options = [
             ("endpoint", self.endpoint),
@@ -82,6 +87,7 @@ impl ConfigOptions {
             ("max_per_second", self.max_per_second.map(number)),
             ("ordering", ordering.map(str::to_owned)),
             ("filter", self.filter),
+            ("decode", decode.map(str::to_owned)),
             ("format", format.map(str::to_owned)),
             ("signing_secrets", secrets),
         ];
@@ -101,6 +107,10 @@ impl ConfigOptions {
 
 fn parse_retry_policy(text: &str) -> Result<RetryPolicy, &'static str> {
     RetryPolicy::parse(text).ok_or("expected kbroker or standard-webhooks")
+}
+
+fn parse_decoding(text: &str) -> Result<Decoding, &'static str> {
+    Decoding::parse(text).ok_or("expected none, filter or body")
 }
 
 fn parse_format(text: &str) -> Result<MessageFormat, &'static str> {

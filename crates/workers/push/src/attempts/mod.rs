@@ -71,13 +71,13 @@ impl Attempts {
         let (recipient, outbound) = (Arc::clone(recipient), context.outbound.clone());
         let started_at = context.now();
         let traced = context.tracer.as_ref().and_then(|tracer| {
-            TracedAttempt::begin(tracer, &message.record, &context.subscription, attempt)
+            TracedAttempt::begin(tracer, message.delivered(), &context.subscription, attempt)
         });
         self.tasks.spawn(async move {
             let started = Instant::now();
             let record = traced
                 .as_ref()
-                .map_or(&*message.record, |traced| &traced.record);
+                .map_or_else(|| message.delivered(), |traced| &traced.record);
             let ended = recipient
                 .deliver(&outbound, record, message.id_suffix, attempt)
                 .await;

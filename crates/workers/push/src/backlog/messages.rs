@@ -19,6 +19,8 @@ const STEP_BYTES: usize = 16 << 10;
 #[derive(Clone, Debug)]
 pub(crate) struct Message {
     pub(crate) record: Arc<ConsumerRecord>,
+    /// The record as JSON, while it is delivered so. Dead letters have the original.
+    pub(crate) decoded: Option<Arc<ConsumerRecord>>,
     /// `None` if the message keeps the id that the first release gave it.
     pub(crate) id_suffix: Option<IdSuffix>,
     /// How often the message was redriven from the dead-letter topic.
@@ -34,20 +36,15 @@ pub(crate) struct Messages {
 }
 
 impl Message {
-    /// The size of the key, the value and the headers.
-    pub(crate) fn payload_bytes(&self) -> usize {
-        let record = &self.record;
-        let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
-        let headers = record.headers.iter();
-        let headers: usize = headers
-            .map(|header| header.key.len() + length(&header.value))
-            .sum();
-        length(&record.key) + length(&record.value) + headers
+    /// The record that the endpoint or a worker gets.
+    pub(crate) fn delivered(&self) -> &ConsumerRecord {
+        self.decoded.as_ref().unwrap_or(&self.record)
     }
 
     /// The memory that it takes.
     pub(crate) fn size(&self) -> usize {
-        self.payload_bytes() + size_of::<ConsumerRecord>()
+        let size = |record: &ConsumerRecord| payload_bytes(record) + size_of::<ConsumerRecord>();
+        size(&self.record) + self.decoded.as_deref().map_or(0, size)
     }
 }
 
@@ -95,6 +92,16 @@ impl Messages {
         }
     }
 
+    /// Discards the JSON of all messages.
+    pub(crate) fn forget_decoded(&mut self) {
+        for message in self.kept.values_mut() {
+            self.bytes -= message.size();
+            message.decoded = None;
+            self.bytes += message.size();
+        }
+        self.count();
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -109,4 +116,14 @@ impl Messages {
             self.memory.settle(bytes);
         }
     }
+}
+
+/// The size of the key, the value and the headers.
+pub(crate) fn payload_bytes(record: &ConsumerRecord) -> usize {
+    let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
+    let headers = record.headers.iter();
+    let headers: usize = headers
+        .map(|header| header.key.len() + length(&header.value))
+        .sum();
+    length(&record.key) + length(&record.value) + headers
 }

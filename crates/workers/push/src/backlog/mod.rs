@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_client::Offset;
 
-pub(crate) use self::messages::Message;
 use self::messages::Messages;
+pub(crate) use self::messages::{Message, payload_bytes};
 use self::offers::{Offer, Offers};
 pub(crate) use self::queue::Group;
 use self::queue::Queue;
@@ -41,7 +41,7 @@ pub(crate) struct Operation {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Purpose {
-    /// The filter is evaluated, or the message is sent to the endpoint.
+    /// The message is decoded, filtered, or sent to the endpoint.
     Attempt,
     Lease,
     DeadLetter,
@@ -145,6 +145,11 @@ impl Backlog {
         self.queue.retry(place, due_ms);
     }
 
+    /// A dead letter that is scheduled again has already waited for the rate of its redrive.
+    pub(crate) fn exempt_from_rate(&mut self, place: MessagePlace) {
+        self.queue.exempt_from_rate(place);
+    }
+
     /// Removes a message from the queue that is no longer open in the ledger.
     pub(crate) fn dequeue(&mut self, place: MessagePlace) {
         self.queue.finish(place);
@@ -192,6 +197,11 @@ impl Backlog {
     pub(crate) fn restore_due(&mut self, place: MessagePlace, message: Message) {
         self.messages.insert(place, message);
         self.queue.retry(place, 0);
+    }
+
+    /// Caches a message that was decoded.
+    pub(crate) fn replace(&mut self, place: MessagePlace, message: Message) {
+        self.messages.insert(place, message);
     }
 
     /// Caches a message that a worker holds.
@@ -290,9 +300,10 @@ impl Backlog {
         self.selected.remove(&place)
     }
 
-    /// The filter has changed, so it must be evaluated again for all messages that it has selected.
+    /// The filter or `decode` has changed, so all selected messages must be filtered and decoded again.
     pub(crate) fn clear_selected(&mut self) {
         self.selected.clear();
+        self.messages.forget_decoded();
         for place in self.offers.withdraw() {
             self.queue.retry(place, 0);
         }

@@ -122,6 +122,15 @@ impl Queue {
         self.schedule(place, due_ms);
     }
 
+    /// Lets a scheduled dead letter be taken without waiting for the rate.
+    pub(crate) fn exempt_from_rate(&mut self, place: MessagePlace) {
+        if let Some(&due_ms) = self.due_of.get(&place)
+            && self.slow.remove(&(due_ms, place))
+        {
+            self.due.insert((due_ms, place));
+        }
+    }
+
     /// Removes a message and schedules the next one of its group.
     pub(crate) fn finish(&mut self, place: MessagePlace) {
         self.unschedule(place);

@@ -35,6 +35,7 @@ impl Delivery {
             leases.tidy(&self.backlog);
             self.reading.top_up(self.backlog.ledger());
         }
+        self.batches.tidy(self.backlog.ledger());
         self.reading.finish_redrive(&mut self.backlog);
         self.advance_requests();
         self.advance_queries();
@@ -111,9 +112,10 @@ impl Delivery {
     }
 
     pub(super) fn load_settings(&mut self) {
-        let has_new_filter = self.settings.load(&mut self.report);
-        if has_new_filter {
+        let has_new_rules = self.settings.load(&mut self.report);
+        if has_new_rules {
             self.backlog.clear_selected();
+            self.batches.release_all();
             self.throttle.recovery_mut().forget_filtered();
         }
         self.reading.configure(self.settings.config());

@@ -10,10 +10,11 @@
 //!
 //! A single task owns all parts, and each part owns its state and its tasks. The loop waits for the next event of any
 //! part and applies it. `pipeline` moves messages between the parts, and `control` applies changes from outside. In a queue,
-//! leases take the place of attempts, and `pull` connects them.
+//! leases take the place of attempts, and `pull` connects them. Messages that need a schema are filtered by `decoding`.
 
 mod address_check;
 mod control;
+mod decode;
 mod pipeline;
 mod pull;
 mod status;
@@ -35,6 +36,7 @@ use crate::attempts::Attempts;
 use crate::backlog::Backlog;
 use crate::context::Context;
 use crate::dead_letters::{DeadLetters, Written};
+use crate::decoding::{Batch, Batches};
 use crate::expiry::{Expiring, Expiry};
 use crate::filtering::{Filtered, Filtering};
 use crate::leases::{Confirmations, LeaseEvent, Leases};
@@ -60,6 +62,7 @@ pub(crate) struct Delivery {
     backlog: Backlog,
     reading: Reading,
     filtering: Filtering,
+    batches: Batches,
     throttle: Throttle,
     address: AddressCheck,
     attempts: Attempts,
@@ -83,6 +86,7 @@ enum DeliveryEvent {
     Attempted(Attempted),
     Lease(LeaseEvent),
     Filtered(Filtered),
+    Decoded(Batch),
     DeadLetter(Box<Written>),
     Read(Read),
     Expiring(Expiring),
@@ -133,6 +137,7 @@ impl Delivery {
             address: AddressCheck::default(),
             backlog: Backlog::new(progress),
             filtering: Filtering::new(compute_share(&context.client)),
+            batches: Batches::new(context.decider.clone()),
             attempts: Attempts::new(shared(), recorder.clone()),
             leases,
             confirmations: Confirmations::default(),
@@ -194,6 +199,7 @@ impl Delivery {
             saved = self.backlog.progress_mut().save() => DeliveryEvent::Saved(saved),
             Some(attempted) = self.attempts.next() => DeliveryEvent::Attempted(attempted),
             Some(filtered) = self.filtering.next() => DeliveryEvent::Filtered(filtered),
+            Some(batch) = self.batches.next() => DeliveryEvent::Decoded(batch),
             Some(written) = self.dead_letters.next() => DeliveryEvent::DeadLetter(Box::new(written)),
             read = self.reading.next(may_read) => DeliveryEvent::Read(read),
             Some(expiring) = self.expiry.next() => DeliveryEvent::Expiring(expiring),
@@ -218,6 +224,7 @@ impl Delivery {
             DeliveryEvent::Attempted(attempted) => self.on_attempted(&attempted),
             DeliveryEvent::Lease(event) => self.on_lease_event(event),
             DeliveryEvent::Filtered(filtered) => self.on_filtered(&filtered),
+            DeliveryEvent::Decoded(batch) => self.on_decoded(batch),
             DeliveryEvent::DeadLetter(written) => self.on_dead_letter(*written),
             DeliveryEvent::Read(read) => self.on_read(read),
             DeliveryEvent::Expiring(expiring) => self.on_expiring(expiring),

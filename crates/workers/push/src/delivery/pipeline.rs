@@ -67,15 +67,16 @@ impl Delivery {
                 self.reading.refetch(place, now_ms, &mut self.backlog);
                 continue;
             };
-            if self.apply_filter(place, &message) {
+            if self.apply_rules(place, &message) {
                 self.start_attempt(place, open, message);
             }
-            filtered += u32::from(self.settings.filter().is_some());
+            filtered += u32::from(self.settings.rules().filter.is_some());
             if filtered == FILTERED_PER_TURN {
                 filtered = 0;
                 yield_now().await;
             }
         }
+        self.start_decoding();
         self.reading.start_refetches();
     }
 
@@ -124,12 +125,34 @@ impl Delivery {
         self.note_filtered(place, is_selected);
         if is_selected {
             self.backlog.note_selected(place);
-            self.reading.requeue(place, 0, &mut self.backlog);
+            self.resume(place);
         }
     }
 
+    /// Makes a message due again that has waited for the filter or for decoding.
+    pub(super) fn resume(&mut self, place: MessagePlace) {
+        self.reading.requeue(place, 0, &mut self.backlog);
+        self.backlog.exempt_from_rate(place);
+    }
+
+    pub(super) fn on_over_budget(
+        &mut self,
+        place: MessagePlace,
+        message: &Message,
+        error: OverBudget,
+    ) {
+        self.report.note_over_budget(place, error);
+        let reason = format!("{error}: simplify the filter, then redrive the message");
+        self.write_unattempted_letter(place, message, reason);
+    }
+
     /// It is not known whether the endpoint wants the message, so it is neither sent nor dropped.
-    fn on_over_budget(&mut self, place: MessagePlace, message: &Message, error: OverBudget) {
+    pub(super) fn write_unattempted_letter(
+        &mut self,
+        place: MessagePlace,
+        message: &Message,
+        reason: String,
+    ) {
         let Some(open) = self.backlog.ledger().open(place) else {
             return self.backlog.dequeue(place);
         };
@@ -137,9 +160,8 @@ impl Delivery {
             verdict: Verdict::DeadLetter,
             health: Health::Refuses,
             status: None,
-            detail: format!("{error}: simplify the filter, then redrive the message"),
+            detail: reason,
         };
-        self.report.note_over_budget(place, error);
         self.dead_letters
             .write(self.backlog.begin_letter(place), open, message, &ended);
     }
@@ -249,16 +271,16 @@ impl Delivery {
             && !self.settings.is_refused()
             && !self.dead_letters.is_behind()
         {
-            let is_stuck = self.is_paused() || self.is_down();
-            let filter = self.settings.filter();
+            let is_stuck = self.is_paused() || self.is_down() || self.batches.failure().is_some();
+            let rules = self.settings.rules();
             self.expiry
-                .start(survey, &self.backlog, &self.lag, filter, is_stuck);
+                .start(survey, &self.backlog, &self.lag, rules, is_stuck);
         }
     }
 
     pub(super) fn on_expiring(&mut self, expiring: Expiring) {
         expiring.save(
-            self.settings.filter(),
+            self.settings.rules(),
             &mut self.backlog,
             &mut self.reading,
             &mut self.dead_letters,
@@ -291,12 +313,18 @@ impl Delivery {
             || self.attempts.in_flight() >= window
             || self.reading.has_enough_refetches(window)
             || self.filtering.is_full()
+            || self.batches.is_full()
+            || self.has_too_much_json()
             || self.backlog.progress().is_behind()
     }
 
     /// Returns whether an attempt can start now. A message that is filtered in the background is due again afterwards.
-    fn apply_filter(&mut self, place: MessagePlace, message: &Message) -> bool {
-        let Some(filter) = self.settings.filter() else {
+    fn apply_rules(&mut self, place: MessagePlace, message: &Message) -> bool {
+        let rules = self.settings.rules();
+        if rules.decodes(&message.record) {
+            return self.apply_decoding(place, message);
+        }
+        let Some(filter) = &rules.filter else {
             return true;
         };
         match self
@@ -313,7 +341,7 @@ impl Delivery {
     }
 
     /// Counts a result of the filter, and finishes the message if it is not selected.
-    fn note_filtered(&mut self, place: MessagePlace, is_selected: bool) {
+    pub(super) fn note_filtered(&mut self, place: MessagePlace, is_selected: bool) {
         self.throttle.recovery_mut().note_filtered(is_selected);
         if !is_selected {
             self.report.note_filtered();

@@ -47,6 +47,7 @@ impl Delivery {
             || is_cache_full
             || self.reading.has_enough_refetches(REFETCH_WINDOW)
             || self.filtering.is_full()
+            || self.batches.is_full()
             || self.backlog.progress().unsaved_count() >= QUEUE_LEASES_MAX as u64
     }
 
@@ -82,8 +83,9 @@ impl Delivery {
             leases.hand_out(&mut self.backlog, terms);
         }
         let report = &self.report;
+        let held = self.batches.failure();
         leases.end_waits(terms, |leases| {
-            match report.problem().or_else(|| report.failure()) {
+            match report.problem().or_else(|| report.failure()).or(held) {
                 Some(problem) => problem.to_owned(),
                 None if is_paused => "the queue is paused".to_owned(),
                 None => full_detail(leases).unwrap_or_default(),

@@ -58,6 +58,7 @@ impl Delivery {
         }
         let failure = (self.dead_letters.failure())
             .or_else(|| self.report.failure())
+            .or_else(|| self.batches.failure())
             .or_else(|| self.address.failure());
         if let Some(failure) = failure {
             return (SubscriptionPhase::Failing, failure.to_owned());

@@ -6,10 +6,7 @@ mod marks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_client::internal::compute_share;
 use flotilla_client::{ClientError, FetchedRecords, Offset, PartitionIndex};
-use flotilla_compute::Share;
-use flotilla_filter::Filter;
 use flotilla_types::ErrorChain;
 use tokio::task::JoinSet;
 
@@ -17,8 +14,8 @@ use self::marks::{expiring, expiring_by_timestamp, needs_mark};
 use crate::backlog::Backlog;
 use crate::context::Context;
 use crate::dead_letters::DeadLetters;
+use crate::decoding::{Decider, Decision, Rules};
 use crate::endpoint::{Ended, Health, Verdict};
-use crate::filtering::selects;
 use crate::progress::{Event, Ledger, MessagePlace, Origin, Progress, Source, SourceProgress};
 use crate::reading::Reading;
 use crate::report::Report;
@@ -43,8 +40,8 @@ pub(crate) struct Expiring {
     start: Offset,
     end: Offset,
     fetched: Result<FetchedRecords, ClientError>,
-    /// The filter at the time of the read, and the records that it does not select.
-    filter: Option<Arc<Filter>>,
+    /// The rules at the time of the read, and the records that their filter does not select.
+    rules: Rules,
     unselected: BTreeSet<Offset>,
 }
 
@@ -89,7 +86,7 @@ impl Expiry {
         survey: &Survey,
         backlog: &Backlog,
         lag: &LagMeter,
-        filter: Option<&Arc<Filter>>,
+        rules: &Rules,
         is_stuck: bool,
     ) {
         if !self.tasks.is_empty() {
@@ -116,12 +113,13 @@ impl Expiry {
             });
         if let Some((source, start, end)) = first {
             let (client, topic) = self.context.read_from(Origin::Topic);
-            let filter = filter.cloned();
+            let rules = rules.clone();
+            let decider = self.context.decider.clone();
             self.tasks.spawn(async move {
                 let fetched = fetch_again(&client, topic, source.partition, start).await;
-                let unselected = match (&filter, &fetched) {
-                    (Some(filter), Ok(fetched)) => {
-                        unselected(&compute_share(&client), filter, fetched, end).await
+                let unselected = match &fetched {
+                    Ok(fetched) if rules.filter.is_some() => {
+                        unselected(&decider, &rules, fetched, end).await
                     }
                     _ => BTreeSet::new(),
                 };
@@ -130,7 +128,7 @@ impl Expiry {
                     start,
                     end,
                     fetched,
-                    filter,
+                    rules,
                     unselected,
                 }
             });
@@ -152,7 +150,7 @@ impl Expiring {
     /// Writes dead letters for the messages that the filter selects, and finishes the others.
     pub(crate) fn save(
         self,
-        filter: Option<&Arc<Filter>>,
+        rules: &Rules,
         backlog: &mut Backlog,
         reading: &mut Reading,
         dead_letters: &mut DeadLetters,
@@ -163,10 +161,10 @@ impl Expiring {
             start,
             end,
             fetched,
-            filter: applied,
+            rules: applied,
             unselected,
         } = self;
-        if applied.as_deref().map(Filter::text) != filter.map(|filter| filter.text()) {
+        if applied != *rules {
             return;
         }
         let fetched = match fetched {
@@ -224,22 +222,30 @@ impl Expiring {
 
 /// The offsets before `end` that the filter is known not to select.
 async fn unselected(
-    share: &Share,
-    filter: &Arc<Filter>,
+    decider: &Decider,
+    rules: &Rules,
     fetched: &FetchedRecords,
     end: Offset,
 ) -> BTreeSet<Offset> {
+    let records = fetched
+        .records
+        .iter()
+        .take_while(|record| record.offset < end);
+    let records: Vec<_> = records.cloned().map(Arc::new).collect();
     let mut offsets = BTreeSet::new();
-    for record in &fetched.records {
-        if record.offset >= end {
-            break;
+    let mut rest = &records[..];
+    while !rest.is_empty()
+        && let Ok(decisions) = decider.decide_first(rules, rest).await
+    {
+        for (record, decision) in rest.iter().zip(&decisions) {
+            match decision {
+                Decision::Selected { .. } | Decision::Undecodable(_) => {}
+                Decision::Unselected { .. } => offsets.extend([record.offset]),
+                // Retention waits neither for such a filter nor for the registry, so the rest is kept as dead letters.
+                Decision::OverBudget(_) | Decision::Held(_) => return offsets,
+            }
         }
-        match selects(share, filter, record).await {
-            Ok(true) => {}
-            Ok(false) => offsets.extend([record.offset]),
-            // Retention does not wait for such a filter, so the rest is kept as dead letters.
-            Err(_) => break,
-        }
+        rest = &rest[decisions.len()..];
     }
     offsets
 }

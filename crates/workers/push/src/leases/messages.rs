@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_client::{NodeId, Timestamp};
+use flotilla_client::{ConsumerRecord, NodeId, Timestamp};
+use flotilla_local::Demand;
 use flotilla_protocol::v1;
 use tokio::time::Instant;
 
 use super::receivers::Receivers;
 use super::table::{Lease, LeaseTable};
+use crate::backlog::Message;
 use crate::endpoint::position_id;
 use crate::progress::{Ledger, Origin};
 use crate::throttle::later;
@@ -15,8 +17,17 @@ use crate::throttle::later;
 const DESCRIBED_LEASES_MAX: usize = 200;
 const DESCRIBED_WORKERS_MAX: usize = 1_000;
 
-pub(super) fn leased_message(lease: &Lease, receipt: String) -> v1::LeasedMessage {
-    let record = &lease.message.record;
+/// The form of a message that a worker gets.
+pub(super) fn record_for<'a>(message: &'a Message, demand: &Demand) -> &'a ConsumerRecord {
+    if demand.wants_original {
+        &message.record
+    } else {
+        message.delivered()
+    }
+}
+
+pub(super) fn leased_message(lease: &Lease, demand: &Demand, receipt: String) -> v1::LeasedMessage {
+    let record = record_for(&lease.message, demand);
     v1::LeasedMessage {
         receipt,
         id: position_id(record, lease.message.id_suffix),

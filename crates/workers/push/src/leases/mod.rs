@@ -38,7 +38,7 @@ use self::receipt::{Receipt, Receipts};
 use self::receivers::{Receiver, Receivers};
 use self::table::{Lease, LeaseTable};
 use crate::attempted::Attempted;
-use crate::backlog::{Backlog, Message, Operation};
+use crate::backlog::{Backlog, Message, Operation, payload_bytes};
 use crate::context::Context;
 use crate::limits::{QUEUE_LEASE_MS_MAX, QUEUE_LEASED_BYTES_MAX};
 use crate::pace::Pace;
@@ -361,7 +361,7 @@ impl Leases {
             while let Some(place) = backlog.offers().first_of(partition) {
                 let message = backlog.message(place).cloned();
                 let message = message.expect("invariant: an offered message stays in memory");
-                bytes += message.payload_bytes();
+                bytes += payload_bytes(messages::record_for(&message, demand));
                 if bytes > demand.bytes_max && !leased.is_empty() {
                     return leased;
                 }
@@ -394,8 +394,8 @@ impl Leases {
             leased_at: terms.clock,
             expires: terms.now + terms.config.attempt_timeout,
         };
-        let leased =
-            messages::leased_message(&lease, self.receipts.write(Receipt { place, nonce }));
+        let receipt = self.receipts.write(Receipt { place, nonce });
+        let leased = messages::leased_message(&lease, demand, receipt);
         self.table.insert(lease);
         leased
     }

@@ -110,6 +110,7 @@ impl Reading {
         };
         Message {
             record: Arc::new(record),
+            decoded: None,
             id_suffix,
             redrives,
         }

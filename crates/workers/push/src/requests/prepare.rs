@@ -5,17 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::admin::RedriveOptions;
-use flotilla_client::internal::compute_share;
 use flotilla_client::{
-    Client, ClientError, ConsumerRecord, ErrorCode, Offset, OffsetSpec, PartitionIndex, Timestamp,
-    TopicId, TopicName,
+    ApiError, Client, ClientError, ConsumerRecord, Decoding, ErrorCode, Offset, OffsetSpec,
+    PartitionIndex, Timestamp, TopicId, TopicName,
 };
-use flotilla_compute::Share;
 use flotilla_filter::Filter;
 use tokio::time::sleep;
 
 use crate::context::Context;
-use crate::filtering::selects;
+use crate::decoding::{Decider, Decision, Rules};
 use crate::progress::{Ledger, Letters, Origin, Ranges, Redrive, Selection, Selections};
 use crate::reading::Rewind;
 use crate::topic::{fetch_again, offsets};
@@ -29,8 +27,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Clone)]
 pub(crate) struct Topics {
     client: Client,
-    /// Pays for the filters of redrives.
-    share: Share,
+    /// For the filters of redrives.
+    decider: Decider,
+    decoding: Decoding,
     /// The topic of the subscription.
     source: TopicName,
     dead_letters: TopicName,
@@ -45,9 +44,15 @@ pub(crate) struct Redriven {
 
 impl Topics {
     pub(crate) fn of(context: &Context) -> Self {
+        // A filter on the headers of dead letters must also find those that cannot be decoded.
+        let decoding = match context.access.borrow().details.delivery.decode {
+            Decoding::Body => Decoding::Filter,
+            decoding => decoding,
+        };
         Self {
             client: context.node_client.clone(),
-            share: compute_share(&context.client),
+            decider: context.decider.clone(),
+            decoding,
             source: context.topic.clone(),
             dead_letters: context.dead_letters.clone(),
         }
@@ -182,7 +187,7 @@ async fn select_by_filter(
         let fetched = fetch_again(&topics.client, topic, partition, next).await?;
         let records = fetched.records.into_iter();
         let records = records.filter(|record| open.contains(record.offset) && record.offset < end);
-        for offset in accepted(&topics.share, records.collect(), filter).await {
+        for offset in accepted(topics, records.map(Arc::new).collect(), filter).await? {
             if count == room || selection.offsets.range_count() >= ranges_max {
                 return Ok(selection);
             }
@@ -201,19 +206,37 @@ async fn select_by_filter(
 
 /// The offsets of the records for which the filter is true.
 async fn accepted(
-    share: &Share,
-    records: Vec<ConsumerRecord>,
+    topics: &Topics,
+    records: Vec<Arc<ConsumerRecord>>,
     filter: &Arc<Filter>,
-) -> Vec<Offset> {
+) -> Result<Vec<Offset>, ClientError> {
+    let rules = Rules {
+        filter: Some(Arc::clone(filter)),
+        decoding: topics.decoding,
+    };
+    let failure = |cause: String| ClientError::from(ApiError::new(ErrorCode::Internal, cause));
     let mut offsets = Vec::new();
-    for record in &records {
-        match selects(share, filter, record).await {
-            Ok(is_selected) => offsets.extend(is_selected.then_some(record.offset)),
-            Err(error) => {
-                let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
-                tracing::warn!(%topic, %partition, %offset, %error, "the filter of a redrive is too expensive: the dead letter stays for a later redrive");
+    let mut rest = &records[..];
+    while !rest.is_empty() {
+        let decisions = topics.decider.decide_first(&rules, rest).await;
+        let decisions = decisions.map_err(|error| failure(error.to_string()))?;
+        for (record, decision) in rest.iter().zip(&decisions) {
+            let topic = &record.topic;
+            let partition = record.partition;
+            let offset = record.offset;
+            match decision {
+                Decision::Selected { .. } => offsets.push(offset),
+                Decision::Unselected { .. } => {}
+                Decision::OverBudget(error) => {
+                    tracing::warn!(%topic, %partition, %offset, %error, "the filter of a redrive is too expensive: the dead letter stays for a later redrive");
+                }
+                Decision::Undecodable(_) => {
+                    tracing::warn!(%topic, %partition, %offset, "a dead letter cannot be decoded for the filter of a redrive: it stays for a later redrive");
+                }
+                Decision::Held(error) => return Err(failure(error.to_string())),
             }
         }
+        rest = &rest[decisions.len()..];
     }
-    offsets
+    Ok(offsets)
 }

@@ -74,6 +74,7 @@ impl Worker {
             messages_max: self.random.random_range(1..5),
             bytes_max: 1 << 20,
             partitions,
+            wants_original: false,
             deadline: Instant::now() + Duration::from_millis(self.random.random_range(0..1_000)),
         };
         let (reply, response) = oneshot::channel();

@@ -10,7 +10,6 @@ use flotilla_client::internal::{compute_share, trace_reply};
 use flotilla_client::{
     Client, ClientError, ConsumerRecord, FetchOptions, JobOwnership, OffsetSpec,
 };
-use flotilla_filter::Filter;
 use flotilla_worker::{Clock, receive_questions};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
@@ -19,7 +18,8 @@ use super::entry::Block;
 use super::log::{History, read};
 use super::recorder::Recorder;
 use super::state::StateQuestion;
-use crate::filtering::{error_for, selects};
+use crate::decoding::{Decider, Decision, Rules};
+use crate::filtering::error_for;
 use crate::progress::{MessagePlace, Origin, Source};
 
 const QUESTIONS_MAX: usize = 16;
@@ -30,6 +30,7 @@ pub(crate) struct Replies {
     pub(crate) node_client: Client,
     /// Client with the identity of the subscription's owner.
     pub(crate) client: Client,
+    pub(crate) decider: Decider,
     pub(crate) clock: Clock,
     pub(crate) recorder: Recorder,
     pub(crate) states: mpsc::Sender<StateQuestion>,
@@ -77,10 +78,12 @@ impl Replies {
             history.add(&message, entry);
         }
         history.sort();
-        let (state, filter) = self.state(&message, &history).await;
-        let filter =
-            filter.filter(|_| state == DeliveryState::Finished && history.expired_before.is_none());
-        let filtered = self.unselected(&message, filter).await;
+        let (state, rules) = self.state(&message, &history).await;
+        let filtered = if state == DeliveryState::Finished && history.expired_before.is_none() {
+            self.unselected(&message, &rules).await
+        } else {
+            None
+        };
         let trace = DeliveryTrace {
             state: if filtered.is_some() {
                 DeliveryState::Filtered
@@ -94,11 +97,7 @@ impl Replies {
         Ok(trace_reply(&trace, filtered.flatten()))
     }
 
-    async fn state(
-        &self,
-        message: &MessagePosition,
-        history: &History,
-    ) -> (DeliveryState, Option<Arc<Filter>>) {
+    async fn state(&self, message: &MessagePosition, history: &History) -> (DeliveryState, Rules) {
         let mut steps = history.steps.iter().rev();
         let letter = steps.find_map(|step| match step.kind {
             DeliveryStepKind::DeadLetter {
@@ -120,23 +119,28 @@ impl Replies {
         };
         // Fails only while the delivery ends.
         let _ = self.states.send(question).await;
-        let (state, filter) = receiver.await.unwrap_or((DeliveryState::Finished, None));
-        (refined(state, history), filter)
+        let (state, rules) = receiver
+            .await
+            .unwrap_or_else(|_| (DeliveryState::Finished, Rules::default()));
+        (refined(state, history), rules)
     }
 
     /// Present if the filter does not select the message, with its error if that is the reason. Filtered messages are not
     /// recorded, because there can be many.
-    async fn unselected(
-        &self,
-        message: &MessagePosition,
-        filter: Option<Arc<Filter>>,
-    ) -> Option<Option<String>> {
-        let (filter, share) = (filter?, compute_share(&self.client));
-        let record = self.fetch(message).await?;
-        if selects(&share, &filter, &record).await != Ok(false) {
+    async fn unselected(&self, message: &MessagePosition, rules: &Rules) -> Option<Option<String>> {
+        let filter = rules.filter.clone()?;
+        let record = Arc::new(self.fetch(message).await?);
+        let decisions = self
+            .decider
+            .decide_first(rules, std::slice::from_ref(&record))
+            .await;
+        let Decision::Unselected { error } = decisions.ok()?.pop()? else {
             return None;
+        };
+        if rules.decodes(&record) {
+            return Some(error);
         }
-        Some(error_for(&share, filter, record).await)
+        Some(error_for(&compute_share(&self.client), filter, record).await)
     }
 
     async fn fetch(&self, message: &MessagePosition) -> Option<ConsumerRecord> {

@@ -1,13 +1,11 @@
 //! Determines the delivery state of a message.
 
-use std::sync::Arc;
-
 use flotilla_client::Timestamp;
 use flotilla_client::admin::{DeliveryState, MessagePosition, SubscriptionDescription};
-use flotilla_filter::Filter;
 use tokio::sync::oneshot;
 
 use crate::backlog::Backlog;
+use crate::decoding::Rules;
 use crate::progress::{Ledger, MessagePlace, Origin, Source};
 use crate::settings::Settings;
 
@@ -16,7 +14,7 @@ pub(crate) struct StateQuestion {
     pub(super) message: MessagePosition,
     /// The latest dead letter of the message.
     pub(super) letter: Option<MessagePlace>,
-    pub(super) sender: oneshot::Sender<(DeliveryState, Option<Arc<Filter>>)>,
+    pub(super) sender: oneshot::Sender<(DeliveryState, Rules)>,
 }
 
 impl StateQuestion {
@@ -26,7 +24,7 @@ impl StateQuestion {
             None => state_of(&self.message, settings.subscription(), backlog),
         };
         // Fails if the caller no longer waits for the reply.
-        let _ = self.sender.send((state, settings.filter().cloned()));
+        let _ = self.sender.send((state, settings.rules().clone()));
     }
 }
 

@@ -257,6 +257,8 @@ impl ShareFetch {
             worker: session.worker.clone(),
             partitions: session.topics[&topic].partitions.iter().copied().collect(),
             settlements: Vec::new(),
+            // Kafka's consumers have deserializers.
+            original: true,
         };
         let received = share_groups::call(client, &request).await;
         let received = received
