@@ -56,6 +56,20 @@ final class Records {
             .field("data", Schema.OPTIONAL_BYTES_SCHEMA)
             .field("pairs", SchemaBuilder.map(Schema.STRING_SCHEMA, Schema.OPTIONAL_STRING_SCHEMA).optional().build())
             .build();
+    private static final Schema CORNER = SchemaBuilder.struct().name("shapes.Corner").version(1).doc("A corner")
+            .field("x", Schema.FLOAT64_SCHEMA).optional().build();
+    private static final Schema DEFAULTS = SchemaBuilder.struct().name("shop.Defaults")
+            .field("tiny", SchemaBuilder.int8().defaultValue((byte) -1).build())
+            .field("flag", SchemaBuilder.bool().optional().defaultValue(true).build())
+            .field("ratio", SchemaBuilder.float64().optional().defaultValue(0.5).build())
+            .field("price", Decimal.builder(2).parameter("connect.decimal.precision", "9").optional()
+                    .defaultValue(new BigDecimal("-1.50")).build())
+            .field("day", Date.builder().defaultValue(new java.util.Date(0)).build())
+            .field("first", CORNER)
+            .field("others", SchemaBuilder.array(CORNER).build())
+            .field("unnamed", SchemaBuilder.struct().field("a", Schema.INT32_SCHEMA).build())
+            .field("other", SchemaBuilder.struct().field("b", Schema.STRING_SCHEMA).build())
+            .build();
 
     private Records() {}
 
@@ -86,6 +100,9 @@ final class Records {
         records.put("binary", record("binary", key,
                 struct(BINARY, ByteBuffer.wrap("raw".getBytes(StandardCharsets.UTF_8)), Map.of("a", "1"))));
         records.put("empty", record("binary", key, new Struct(BINARY)));
+        records.put("defaults", record("defaults", key, struct(DEFAULTS, (byte) 3, null, null, null, at("2024-02-29T00:00:00Z"), null,
+                Arrays.asList(struct(CORNER, 1.0), null), struct(DEFAULTS.field("unnamed").schema(), 1),
+                struct(DEFAULTS.field("other").schema(), "b".repeat(70) + "\t"))));
         records.put("placed", new SourceRecord(null, null, "placed", 3, KEY, key, KEY, key, 1_700_000_000_000L));
 
         Map<String, Object> inner = new LinkedHashMap<>(Map.of("deep", Map.of("a", 1L)));

@@ -21,7 +21,7 @@ import org.apache.kafka.connect.transforms.predicates.Predicate;
 public final class Reference {
     private static final List<String> PACKAGES = List.of("org.apache.kafka.connect.transforms.",
             "org.apache.kafka.connect.transforms.predicates.", "org.apache.kafka.connect.json.",
-            "org.apache.kafka.connect.storage.", "org.apache.kafka.connect.converters.", "io.debezium.transforms.");
+            "org.apache.kafka.connect.storage.", "org.apache.kafka.connect.converters.", "io.debezium.transforms.", "");
     private static final String PAYLOAD = ",\"payload\":";
 
     private Reference() {}

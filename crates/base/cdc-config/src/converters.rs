@@ -1,13 +1,18 @@
 //! `key.converter` and `value.converter`, which say how Kafka Connect writes keys and values.
 
 use crate::reader::Reader;
-use crate::{Action, Chain, Converter, Converters, Edit, EventFormat, OutboxForm, Side};
+use crate::{
+    Action, AvroOptions, Chain, Converter, Converters, Edit, EventFormat, OutboxForm, Side,
+};
 
-const NAMES: [&str; 2] = ["key.converter", "value.converter"];
+pub(crate) const NAMES: [&str; 2] = ["key.converter", "value.converter"];
+/// Other vendors have classes with the same short name, which write other bytes.
+const AVRO: &str = "io.confluent.connect.avro.AvroConverter";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
     Json,
+    Avro,
     Text,
     Bytes,
     /// Debezium's converters for binary payloads of an outbox.
@@ -19,13 +24,22 @@ enum Class {
 pub(crate) fn read(reader: &mut Reader, name: &str, has_outbox: bool) -> bool {
     let reason = match Class::of(reader, name) {
         None | Some(Class::Json) => return reader.flag(&format!("{name}.schemas.enable")),
+        Some(Class::Avro) => {
+            if reader.choice("event.format") != "debezium" {
+                let message = "`AvroConverter` needs the schemas of Debezium's form: set `event.format=debezium`";
+                reader.error(name, message);
+            }
+            return true;
+        }
         Some(Class::Text | Class::Bytes) => return false,
         Some(Class::Payload) if has_outbox => return false,
         Some(Class::Payload) => "is supported only for an outbox",
         Some(Class::Other) => "is not supported",
     };
     let class = reader.given(name).unwrap_or_default();
-    let message = format!("`{class}` {reason}; use `org.apache.kafka.connect.json.JsonConverter`");
+    let message = format!(
+        "`{class}` {reason}; use `org.apache.kafka.connect.json.JsonConverter` or `{AVRO}`"
+    );
     reader.error(name, message);
     false
 }
@@ -36,6 +50,7 @@ pub(crate) fn read_outbox_form(reader: &mut Reader, name: &str) -> OutboxForm {
         Some(Class::Json) => OutboxForm::Json {
             has_schema: reader.flag(&format!("{name}.schemas.enable")),
         },
+        Some(Class::Avro) => OutboxForm::Json { has_schema: true },
         _ => OutboxForm::Plain,
     }
 }
@@ -45,6 +60,15 @@ pub(crate) fn has_plain(reader: &Reader) -> bool {
     let is_plain =
         |name: &&str| matches!(Class::of(reader, name), Some(Class::Text | Class::Bytes));
     NAMES.iter().any(is_plain)
+}
+
+pub(crate) fn is_avro(reader: &Reader, name: &str) -> bool {
+    Class::of(reader, name) == Some(Class::Avro)
+}
+
+/// Whether keys or values are written as Avro.
+pub(crate) fn has_avro(reader: &Reader) -> bool {
+    NAMES.iter().any(|name| is_avro(reader, name))
 }
 
 /// The converters of a chain: for tables, and for outboxes.
@@ -65,6 +89,10 @@ pub(crate) fn read_all(
         match Class::of(reader, name) {
             None => (json(has_schema && is_debezium), plain),
             Some(Class::Json) => (json(has_schema && is_debezium), json(has_schema)),
+            Some(Class::Avro) => {
+                let avro = Converter::Avro(AvroOptions::read(reader, name));
+                (avro, avro)
+            }
             Some(Class::Text) if is_debezium && !has_outbox => (Converter::Text, plain),
             Some(Class::Bytes) if is_debezium && !has_outbox => (Converter::Bytes, plain),
             Some(_) => (plain, plain),
@@ -92,7 +120,9 @@ pub(crate) fn warn_without_bytes(reader: &mut Reader, chain: &Chain) {
 
 impl Class {
     fn of(reader: &Reader, name: &str) -> Option<Self> {
-        Some(match reader.known(name)?.rsplit('.').next()? {
+        let class = reader.known(name)?;
+        Some(match class.rsplit('.').next()? {
+            "AvroConverter" if matches!(class, AVRO | "AvroConverter") => Self::Avro,
             "JsonConverter" => Self::Json,
             "StringConverter" => Self::Text,
             "ByteArrayConverter" => Self::Bytes,

@@ -5,6 +5,8 @@
 //!
 //! This crate is deterministic and does not know what a connector does with its settings.
 
+mod adjustment;
+mod avro;
 mod chain;
 mod check;
 mod columns;
@@ -42,6 +44,8 @@ mod verification;
 
 use std::collections::BTreeMap;
 
+pub use adjustment::{NameAdjustment, is_avro_name};
+pub use avro::{AvroOptions, AvroSettings};
 pub use chain::{
     Action, CastType, Casts, Chain, Condition, Converter, Converters, DeletedRows, Edit,
     EventField, FieldPath, FieldSelection, HeaderFields, Inserted, InsertedField, LogicalTable,

@@ -14,7 +14,7 @@ use crate::{
     MessageSelection, OnError, Operation, PlainName, Properties, PropertyErrors, PropertyMessage,
     PublicationMode, RetainedLog, RetainedLogAction, Selection, TimeMode, ValueModes,
 };
-use crate::{columns, converters, is_secret, names, outbox, properties, topics, transforms};
+use crate::{avro, columns, converters, is_secret, names, outbox, properties, topics, transforms};
 
 /// Settings, with what the user should know about the properties.
 #[derive(Clone, Debug)]
@@ -185,6 +185,7 @@ fn read(connector: &str, reader: &mut Reader) -> ConnectorSettings {
         keys: columns::read_keys(reader),
         format,
         values: read_value_modes(reader),
+        avro: crate::AvroSettings::read(reader),
         topics,
         partitions: topics::read_count(reader, "topic.creation.default.partitions"),
         replication_factor: topics::read_count(reader, "topic.creation.default.replication.factor"),
@@ -423,7 +424,9 @@ fn read_rest(reader: &mut Reader) {
                 Support::Ignored | Support::Refused => {}
             }
         } else if let Some(reason) = properties::ignored_family(&name) {
-            reader.warn(&name, format!("has no effect: {reason}"));
+            if !avro::is_option(reader, &name) {
+                reader.warn(&name, format!("has no effect: {reason}"));
+            }
         } else if !properties::is_in_family(&name) {
             let known = properties::all().map(|property| property.name);
             let message = match reader.suggest(&name, known) {

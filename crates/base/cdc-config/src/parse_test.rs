@@ -458,7 +458,7 @@ fn transformations_that_are_not_supported_are_refused() {
         transforms.route.type=org.apache.kafka.connect.transforms.RegexRouter
         transforms.route.regex=.*(?!x)
         transforms.route.replacement=$2
-        value.converter=io.confluent.connect.avro.AvroConverter
+        value.converter=io.apicurio.registry.utils.converter.AvroConverter
         value.converter.schema.registry.url=http://registry:8081"
     );
     assert_errors(
@@ -555,4 +555,54 @@ proptest! {
         let _ = check("name", &written);
         let _ = substitute(&written, |_| Ok("x".to_owned()));
     }
+}
+
+#[test]
+fn avro_converter_names_the_options_that_it_ignores_or_refuses() {
+    let avro = format!(
+        "{DEBEZIUM}
+        value.converter=io.confluent.connect.avro.AvroConverter
+        value.converter.auto.register.schemas=true
+        value.converter.value.subject.name.strategy=io.confluent.kafka.serializers.subject.TopicNameStrategy
+        field.name.adjustment.mode=avro"
+    );
+    assert_warnings(
+        &format!(
+            "{avro}
+            value.converter.schema.registry.url=http://registry:8081
+            value.converter.basic.auth.credentials.source=USER_INFO
+            key.converter.connect.meta.data=false"
+        ),
+        &[
+            ("key.converter.connect.meta.data", "without `AvroConverter`"),
+            (
+                "value.converter.basic.auth.credentials.source",
+                "rights of its owner",
+            ),
+            (
+                "value.converter.schema.registry.url",
+                "nothing is sent to this address",
+            ),
+        ],
+    );
+    assert_errors(
+        &format!(
+            "{avro}
+            event.format=kbroker
+            value.converter.use.latest.version=true
+            value.converter.rule.executors=a"
+        ),
+        &[
+            ("value.converter", "event.format=debezium"),
+            ("value.converter.rule.executors", "not a supported option"),
+            (
+                "value.converter.use.latest.version",
+                "only with the value `false`",
+            ),
+        ],
+    );
+    assert_errors(
+        &format!("{DEBEZIUM}\nfield.name.adjustment.mode=avro"),
+        &[("field.name.adjustment.mode", "only with `AvroConverter`")],
+    );
 }

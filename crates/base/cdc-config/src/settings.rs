@@ -29,6 +29,7 @@ pub struct ConnectorSettings {
     pub keys: Vec<KeyColumns>,
     pub format: EventFormat,
     pub values: ValueModes,
+    pub avro: crate::AvroSettings,
     pub topics: TopicNames,
     /// `topic.creation.default.partitions`. `None` is the default of the cluster.
     pub partitions: Option<u32>,

@@ -12,6 +12,7 @@
 //! This crate uses only the public client and does not depend on the broker.
 
 mod access;
+mod avro;
 mod capture;
 mod change;
 mod connectors;

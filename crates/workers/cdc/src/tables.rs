@@ -8,6 +8,7 @@ use flotilla_postgres::pgoutput::{Relation, RelationId};
 use flotilla_postgres::{PostgresError, Session, TableDefinition, quote_literal};
 
 use crate::change::Table;
+use crate::progress::AvroProgress;
 use crate::publication::is_captured;
 
 /// How the changes of a table are handled.
@@ -31,6 +32,7 @@ impl Tables {
         relation: &Relation,
         settings: &ConnectorSettings,
         session: &Session,
+        saved: &AvroProgress,
     ) -> Result<(), PostgresError> {
         if !is_captured(settings, &relation.schema, &relation.name) {
             self.tables.insert(relation.id, None);
@@ -38,20 +40,25 @@ impl Tables {
         }
         let definition = definition_of(relation, session).await?;
         let mut types = BTreeMap::new();
-        for column in &relation.columns {
+        let mut unknown = Vec::new();
+        for (place, column) in relation.columns.iter().enumerate() {
             let known = definition.as_ref().is_some_and(|definition| {
                 let mut columns = definition.columns.iter();
                 columns
                     .any(|known| known.name == column.name && known.definition.id == column.type_id)
             });
             if !known {
+                unknown.push(place);
                 types.insert(
                     column.type_id,
                     session.type_definition(column.type_id).await?,
                 );
             }
         }
-        let table = Table::new(relation, definition.as_ref(), |id| Arc::clone(&types[&id]));
+        let mut table = Table::new(relation, definition.as_ref(), |id| Arc::clone(&types[&id]));
+        for place in unknown.into_iter().filter(|_| settings.has_avro()) {
+            saved.restore(&table.full_name(), &mut table.columns[place]);
+        }
         let captured = Captured::new(settings, Arc::new(table));
         self.tables.insert(relation.id, Some(captured));
         Ok(())

@@ -24,7 +24,7 @@ mod schema;
 mod steps;
 mod transformer;
 
-pub use converters::{Encoding, Encodings};
+pub use converters::{AvroSchema, AvroSchemas, Encoding, Encodings};
 pub use error::TransformError;
 pub use record::{Headers, Record};
 pub use transformer::{Handover, Transformer};

@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use crate::converters::AvroSchemas;
+
 pub type Headers = Vec<(String, Option<Bytes>)>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -12,6 +14,8 @@ pub struct Record<T = Option<Bytes>> {
     pub headers: Headers,
     pub timestamp_ms: Option<i64>,
     pub partition: Option<u32>,
+    /// The parts that are Avro. They lack the id of their schema.
+    pub avro: AvroSchemas,
 }
 
 impl<T> Record<T> {
@@ -23,6 +27,7 @@ impl<T> Record<T> {
             headers: self.headers,
             timestamp_ms: self.timestamp_ms,
             partition: self.partition,
+            avro: self.avro,
         }
     }
 }

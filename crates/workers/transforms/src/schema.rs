@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 use crate::scalar::Scalar;
 
 const MILLIS_PER_DAY: i64 = 86_400_000;
-const DATE: &str = "org.apache.kafka.connect.data.Date";
-const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
-const TIME: &str = "org.apache.kafka.connect.data.Time";
-const TIMESTAMP: &str = "org.apache.kafka.connect.data.Timestamp";
+pub(crate) const DATE: &str = "org.apache.kafka.connect.data.Date";
+pub(crate) const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
+pub(crate) const TIME: &str = "org.apache.kafka.connect.data.Time";
+pub(crate) const TIMESTAMP: &str = "org.apache.kafka.connect.data.Timestamp";
 
 #[derive(Debug)]
 pub(crate) struct Schema {
@@ -20,7 +20,7 @@ pub(crate) struct Schema {
     pub(crate) json: OnceLock<String>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Kind {
     Int8,
     Int16,
@@ -38,12 +38,23 @@ pub(crate) enum Kind {
 }
 
 /// The parts that a transformation keeps when it derives a schema.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Description {
     pub(crate) name: Option<String>,
     pub(crate) version: Option<i32>,
     pub(crate) doc: Option<String>,
     pub(crate) parameters: Vec<(String, String)>,
+}
+
+/// Records share the schemas of most fields, which are then compared by their address.
+impl PartialEq for Schema {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other)
+            || (self.is_optional == other.is_optional
+                && self.default == other.default
+                && self.description == other.description
+                && self.kind == other.kind)
+    }
 }
 
 impl Schema {

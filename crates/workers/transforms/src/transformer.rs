@@ -2,7 +2,7 @@
 
 use flotilla_cdc_config::{Chain, Converter, Converters};
 
-use crate::converters::{self, Encoding, Encodings, Reader};
+use crate::converters::{Encoding, Encodings, Reader, Writer};
 use crate::datum::Datum;
 use crate::error::TransformError;
 use crate::fields::Fields;
@@ -13,6 +13,8 @@ pub struct Transformer {
     chain: Chain,
     keys: Reader,
     values: Reader,
+    key_writer: Writer,
+    value_writer: Writer,
 }
 
 /// The result of the steps before the event router, for a row of an outbox.
@@ -30,6 +32,8 @@ impl Transformer {
             chain,
             keys: Reader::default(),
             values: Reader::default(),
+            key_writer: Writer::default(),
+            value_writer: Writer::default(),
         }
     }
 
@@ -41,9 +45,8 @@ impl Transformer {
     ) -> Result<Option<Record>, TransformError> {
         let mut record = self.read(record, encodings)?;
         let is_kept = steps::apply_all(&self.chain.steps, &mut record)?;
-        is_kept
-            .then(|| write(record, self.chain.converters))
-            .transpose()
+        let converters = converters_for(encodings, self.chain.converters);
+        is_kept.then(|| self.write(record, converters)).transpose()
     }
 
     /// Applies the steps before the event router to the event that the row of an outbox would have in any other table.
@@ -59,7 +62,7 @@ impl Transformer {
         }
         if !envelope::is_envelope(&mut record.value) {
             let is_kept = steps::apply_all(after, &mut record)?;
-            let written = is_kept.then(|| write(record, self.chain.converters));
+            let written = is_kept.then(|| self.write(record, self.chain.converters));
             return Ok(Handover::Done(written.transpose()?));
         }
         let row = Fields::of(record.value)?
@@ -81,16 +84,9 @@ impl Transformer {
     ) -> Result<Option<Record>, TransformError> {
         let mut record = self.read(record, encodings)?;
         let (_, after) = self.chain.around_outbox();
-        let converter = |encoding, configured| match encoding {
-            Encoding::Opaque => Converter::Bytes,
-            Encoding::WithSchema | Encoding::Schemaless => configured,
-        };
-        let converters = Converters {
-            key: converter(encodings.key, self.chain.outbox_converters.key),
-            value: converter(encodings.value, self.chain.outbox_converters.value),
-        };
+        let converters = converters_for(encodings, self.chain.outbox_converters);
         let is_kept = steps::apply_all(after, &mut record)?;
-        is_kept.then(|| write(record, converters)).transpose()
+        is_kept.then(|| self.write(record, converters)).transpose()
     }
 
     fn read(
@@ -108,12 +104,34 @@ impl Transformer {
         let value = value.map_err(|error| error.within("value"))?;
         Ok(record.with_content(key, value))
     }
+
+    fn write(
+        &mut self,
+        mut record: Record<Datum>,
+        converters: Converters,
+    ) -> Result<Record, TransformError> {
+        let topic = &record.topic;
+        let avro = &mut record.avro;
+        let key = self
+            .key_writer
+            .write(converters.key, topic, &record.key, &mut avro.key);
+        let key = key.map_err(|error| error.within("key.converter"))?;
+        let value =
+            self.value_writer
+                .write(converters.value, topic, &record.value, &mut avro.value);
+        let value = value.map_err(|error| error.within("value.converter"))?;
+        Ok(record.with_content(key, value))
+    }
 }
 
-fn write(record: Record<Datum>, converters: Converters) -> Result<Record, TransformError> {
-    let key = converters::write(converters.key, &record.key);
-    let key = key.map_err(|error| error.within("key.converter"))?;
-    let value = converters::write(converters.value, &record.value);
-    let value = value.map_err(|error| error.within("value.converter"))?;
-    Ok(record.with_content(key, value))
+/// A part that is final already stays as it is.
+fn converters_for(encodings: Encodings, configured: Converters) -> Converters {
+    let converter = |encoding, configured| match encoding {
+        Encoding::Opaque => Converter::Bytes,
+        Encoding::WithSchema | Encoding::Schemaless => configured,
+    };
+    Converters {
+        key: converter(encodings.key, configured.key),
+        value: converter(encodings.value, configured.value),
+    }
 }

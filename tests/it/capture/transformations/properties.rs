@@ -54,7 +54,7 @@ fn wrong_options_are_refused_by_name() {
             "32 MiB",
         ),
         (
-            "t.type=Flatten$Key value.converter=io.confluent.connect.avro.AvroConverter",
+            "t.type=Flatten$Key value.converter=io.apicurio.registry.utils.converter.AvroConverter",
             "AvroConverter` is not supported",
         ),
     ] {

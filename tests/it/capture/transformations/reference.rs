@@ -1,8 +1,8 @@
 //! Compares the results of chains with those that Kafka Connect and Debezium have, as recorded in `tests/transformations`.
 
 use bytes::Bytes;
-use flotilla_cdc_config::{ConnectorSettings, Properties};
-use flotilla_transforms::{Encoding, Encodings, Record, Transformer};
+use flotilla_cdc_config::{AvroOptions, ConnectorSettings, NameAdjustment, Properties};
+use flotilla_transforms::{AvroSchema, Encoding, Encodings, Record, Transformer};
 use proptest::prelude::*;
 use serde_json::Value;
 
@@ -57,6 +57,7 @@ fn record(name: &str) -> (Record, Encodings) {
         headers: Vec::new(),
         partition: parts[4].parse().ok(),
         timestamp_ms: parts[5].parse().ok(),
+        ..Record::default()
     };
     let encoding = match name.starts_with("json") {
         true => Encoding::Schemaless,
@@ -79,8 +80,18 @@ fn text(bytes: Option<&Bytes>) -> String {
 /// As in `results.tsv`, which leaves out a schema that is the same as in the line before.
 fn columns(record: &Record, schemas: &mut [String; 2]) -> Vec<String> {
     let mut columns = vec![record.topic.clone()];
-    for (part, former) in [&record.key, &record.value].into_iter().zip(schemas) {
-        let text = text(part.as_ref());
+    let parts = [
+        (&record.key, &record.avro.key),
+        (&record.value, &record.avro.value),
+    ];
+    for ((part, avro), former) in parts.into_iter().zip(schemas) {
+        let text = match (part, avro) {
+            (Some(body), Some(schema)) => {
+                let digits = String::from_iter(body.iter().map(|byte| format!("{byte:02x}")));
+                format!("{}{PAYLOAD}{digits}", schema.text())
+            }
+            _ => text(part.as_ref()),
+        };
         let (schema, payload) = text.split_at(text.find(PAYLOAD).unwrap_or(0));
         let is_repeated = !schema.is_empty() && schema == former && !schema.ends_with("null");
         columns.push(format!(
@@ -92,6 +103,15 @@ fn columns(record: &Record, schemas: &mut [String; 2]) -> Vec<String> {
     let headers = record.headers.iter();
     columns.extend(headers.map(|(name, value)| format!("{name}={}", text(value.as_ref()))));
     columns
+}
+
+/// Confluent's converter and its port by Apicurio write the properties of a decimal in different orders.
+fn with_sorted_schema(column: &str) -> (Option<Value>, &str) {
+    let parts = column.split_once(PAYLOAD);
+    match parts.and_then(|(schema, body)| Some((serde_json::from_str(schema).ok()?, body))) {
+        Some((schema, body)) => (Some(schema), body),
+        None => (None, column),
+    }
 }
 
 /// Java orders fields without a schema by their hashes, and Java 17 writes some floats with one digit more than they need.
@@ -146,6 +166,9 @@ fn results_are_equal_to_those_of_kafka_connect() {
             ) {
                 (Some(precision), Ok(found), Ok(expected)) => {
                     is_equivalent(&found, &expected, precision)
+                }
+                _ if chain.starts_with("avro") => {
+                    with_sorted_schema(found) == with_sorted_schema(expected)
                 }
                 _ => found == expected,
             };
@@ -209,5 +232,21 @@ proptest! {
                 Err(error) => prop_assert!(!error.to_string().contains(['ü', '7']), "{}", error),
             }
         }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(200))]
+
+    #[test]
+    fn avro_is_valid_or_refused_for_any_payload(text in "[\\x00-\\x22a\\\\ü🙂]{0,80}", number: i64, cut: prop::sample::Index) {
+        let fields = r#"{"type":"string","field":"text"},{"type":"array","items":{"type":"int64"},"field":"values"}"#;
+        let options = AvroOptions { has_metadata: true, null_is_default: true, schema_names: NameAdjustment::Underscore };
+        let schema = AvroSchema::of_json(&format!(r#"{{"type":"struct","fields":[{fields}]}}"#), options).unwrap();
+        let payload = serde_json::json!({"text": text, "values": vec![number; text.len()]});
+        let json = payload.to_string();
+        let decoded = schema.parsed().unwrap().to_json(&schema.encode(json.as_bytes()).unwrap(), 1 << 20).unwrap();
+        prop_assert_eq!(serde_json::from_str::<Value>(&decoded).unwrap(), payload);
+        prop_assert!(schema.encode(&json.as_bytes()[..cut.index(json.len())]).is_err());
     }
 }

@@ -5,6 +5,7 @@ mod rows;
 
 pub use self::edit::{CastType, Casts, Edit, FieldPath, FieldSelection, Inserted, InsertedField};
 pub use self::rows::{DeletedRows, EventField, RowEvents};
+use crate::avro::AvroOptions;
 use crate::pattern::Expression;
 use crate::renaming::Renaming;
 
@@ -102,12 +103,23 @@ pub enum Converter {
         has_schema: bool,
         null_is_default: bool,
     },
+    /// Confluent's `AvroConverter`.
+    Avro(AvroOptions),
     /// `StringConverter`: as Java prints the value.
     Text,
     /// `ByteArrayConverter`.
     Bytes,
     /// Text and bytes as they are, and everything else as JSON.
     Plain { null_is_default: bool },
+}
+
+impl Converter {
+    pub fn avro(self) -> Option<AvroOptions> {
+        match self {
+            Self::Avro(options) => Some(options),
+            _ => None,
+        }
+    }
 }
 
 impl Chain {
@@ -158,6 +170,15 @@ impl Action {
             Self::ValueToKey(_) => true,
             Self::LogicalTable(table) => side == Side::Key && table.key_field.is_some(),
             _ => false,
+        }
+    }
+
+    /// Whether it needs the fields of this part of the events of a table, or changes their schema.
+    pub fn touches(&self, side: Side) -> bool {
+        match self {
+            Self::LogicalTable(_) => true,
+            Self::Rows(_) => side == Side::Value,
+            _ => self.reads(side),
         }
     }
 

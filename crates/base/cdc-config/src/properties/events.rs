@@ -11,6 +11,7 @@ const fn topic(kind: PropertyKind, name: &'static str, documentation: &'static s
 }
 
 const BOOLEANS: &[&str] = &["true", "false"];
+const ADJUSTMENTS: &[&str] = &["none", "avro", "avro_unicode"];
 
 pub(super) const PROPERTIES: &[Property] = &[
     event(
@@ -24,7 +25,7 @@ pub(super) const PROPERTIES: &[Property] = &[
     event(
         PropertyKind::String,
         "key.converter",
-        "How keys are written: `JsonConverter`, `StringConverter` or `ByteArrayConverter`. See [Converters](transformations.md#converters).",
+        "How keys are written: `JsonConverter`, [`AvroConverter`](capture-avro.md), `StringConverter` or `ByteArrayConverter`. See [Converters](transformations.md#converters).",
     ),
     event(
         PropertyKind::Boolean,
@@ -59,6 +60,57 @@ pub(super) const PROPERTIES: &[Property] = &[
     )
     .or("true")
     .one_of(BOOLEANS),
+    event(
+        PropertyKind::Boolean,
+        "key.converter.connect.meta.data",
+        "Whether the Avro schemas of keys have Kafka Connect's properties, such as `connect.name`.",
+    )
+    .or("true")
+    .one_of(BOOLEANS),
+    event(
+        PropertyKind::Boolean,
+        "value.converter.connect.meta.data",
+        "Whether the Avro schemas of values have them.",
+    )
+    .or("true")
+    .one_of(BOOLEANS),
+    event(
+        PropertyKind::Boolean,
+        "key.converter.ignore.default.for.nullables",
+        "Whether NULL stays null in Avro keys, instead of becoming the default of its column.",
+    )
+    .or("false")
+    .one_of(BOOLEANS),
+    event(
+        PropertyKind::Boolean,
+        "value.converter.ignore.default.for.nullables",
+        "Whether NULL stays null in Avro values.",
+    )
+    .or("false")
+    .one_of(BOOLEANS),
+    event(
+        PropertyKind::String,
+        "field.name.adjustment.mode",
+        "For columns whose names Avro does not allow: `avro` replaces other characters with `_`, and `avro_unicode` with their \
+         code. With `none`, such a column is an error. Only with `AvroConverter`.",
+    )
+    .or("none")
+    .one_of(ADJUSTMENTS),
+    event(
+        PropertyKind::String,
+        "schema.name.adjustment.mode",
+        "The same for the names of Avro schemas, which contain those of topics. Here, `none` has the effect of `avro`.",
+    )
+    .or("none")
+    .one_of(ADJUSTMENTS),
+    event(
+        PropertyKind::String,
+        "key.schema.change.action",
+        "What happens when Avro keys need a new schema id, which moves rows to other partitions: `stop` the connector, or \
+         `accept` it. See [Keys](capture-avro.md#keys).",
+    )
+    .or("stop")
+    .one_of(&["stop", "accept"]),
     event(
         PropertyKind::Boolean,
         "tombstones.on.delete",

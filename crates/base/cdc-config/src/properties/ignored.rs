@@ -159,7 +159,6 @@ pub(super) const PROPERTIES: &[Property] = &[
         "The connector writes only heartbeats, its publication, and what other properties ask for.",
     ),
     ignored("retriable.restart.connector.wait.ms", "10000", RETRIES),
-    ignored("schema.name.adjustment.mode", "none", SCHEMAS),
     ignored(
         "schema.refresh.mode",
         "columns_diff",

@@ -16,11 +16,6 @@ pub(super) const PROPERTIES: &[Property] = &[
         "Values cannot be converted by classes in Java. Choose their form with `decimal.handling.mode` and the like.",
     ),
     refused(
-        "field.name.adjustment.mode",
-        "none",
-        "Fields always have the names of their columns.",
-    ),
-    refused(
         "post.processors",
         "",
         "Events cannot be changed by classes in Java.",

@@ -31,7 +31,9 @@ pub(crate) fn needs_chain(reader: &Reader) -> bool {
         }
         TransformKind::EventRouter | TransformKind::Other => false,
     };
-    list(reader).iter().any(needs) || (converters::has_plain(reader) && !has_outbox(reader))
+    list(reader).iter().any(needs)
+        || converters::has_avro(reader)
+        || (converters::has_plain(reader) && !has_outbox(reader))
 }
 
 fn has_outbox(reader: &Reader) -> bool {

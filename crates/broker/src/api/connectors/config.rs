@@ -21,6 +21,8 @@ pub(super) const LIFECYCLE_LEVEL: FormatLevel = FormatLevel::new(2);
 /// The format level from which a gap can belong to one table.
 pub(super) const TABLE_GAPS_LEVEL: FormatLevel = FormatLevel::new(3);
 const TABLE_GAPS_SETTINGS: [&str; 2] = ["gap.action=repair", "removed.partitions.action=delete"];
+/// The format level from which there is a schema registry.
+const AVRO_LEVEL: FormatLevel = FormatLevel::new(3);
 /// The values of [`DELETED`].
 const SLOT_KEPT: &str = "keep";
 const SLOT_TO_DROP: &str = "drop";
@@ -180,8 +182,12 @@ pub(crate) fn check_level(
                 .get(key)
                 .is_some_and(|set| set.trim().eq_ignore_ascii_case(value))
     };
-    if let Some(setting) = setting
-        .flatten()
+    let has_avro = level < AVRO_LEVEL
+        && ConnectorSettings::outline(name.as_str(), properties)
+            .is_some_and(|settings| settings.has_avro());
+    if let Some(setting) = has_avro
+        .then_some("AvroConverter and the schema registry")
+        .or_else(|| setting.flatten())
         .or_else(|| TABLE_GAPS_SETTINGS.into_iter().find(is_set))
     {
         let message = format!(
@@ -208,5 +214,30 @@ pub(crate) fn check_change(
     match changed.exemptions(name, keys).first() {
         Some(error) => Err(ApiError::new(ErrorCode::ConfigInvalid, error.to_string())),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn avro_is_refused_until_all_nodes_have_the_registry() {
+        let name = WorkName::parse("shop").unwrap();
+        let properties = [
+            ("database.url", "postgres://app@db/shop"),
+            ("event.format", "debezium"),
+            ("key.converter", "io.confluent.connect.avro.AvroConverter"),
+        ];
+        let properties = properties
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into();
+        let refusal = check_level(&name, &properties, LIFECYCLE_LEVEL).unwrap_err();
+        assert!(
+            refusal.message.contains("AvroConverter"),
+            "{}",
+            refusal.message
+        );
+        assert!(check_level(&name, &properties, AVRO_LEVEL).is_ok());
     }
 }

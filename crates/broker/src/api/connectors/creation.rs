@@ -9,7 +9,7 @@ use super::change::{check_for, existing, set_activity};
 use super::config::{Activity, Config, LIFECYCLE_LEVEL, TABLE_GAPS_LEVEL, check_level};
 use super::secrets::seal;
 use super::service::ConnectorService;
-use super::{deletion, messages, offsets, topics, work_id};
+use super::{deletion, messages, offsets, subjects, topics, work_id};
 use crate::api::owners::{WrittenSecrets, authorize};
 use crate::api::stored_work::is_deleted;
 use crate::api::work::change_together;
@@ -94,7 +94,8 @@ pub(super) async fn create_connector(
     origin: &Origin,
 ) -> Result<v1::Connector, ApiError> {
     let node = &service.node;
-    let warnings = check_for(origin, name, &request.properties).await?;
+    let mut warnings = check_for(origin, name, &request.properties).await?;
+    let missing_right = subjects::missing_right(node, origin, name, &request.properties);
     if request.offset.is_some() {
         offsets::require_support(node).await?;
     }
@@ -126,6 +127,7 @@ pub(super) async fn create_connector(
     };
     if request.dry_run {
         commands(&node.state(), &request.properties)?;
+        warnings.extend(missing_right);
         return Ok(v1::Connector {
             name: name.to_string(),
             warnings: messages::warning_messages(warnings),
@@ -146,7 +148,10 @@ pub(super) async fn create_connector(
         set_activity(node, name, wanted).await?;
     }
     tracing::info!(connector = %name, by = %origin.caller(), "connector created");
-    service.find(name)
+    let mut created = service.find(name)?;
+    let missing_right = messages::warning_messages(Vec::from_iter(missing_right));
+    created.warnings.extend(missing_right);
+    Ok(created)
 }
 
 /// Takes back the creation of a connector that has never run. `deleted` is the one whose place it has taken.

@@ -19,6 +19,7 @@ mod offsets;
 mod questions;
 mod secrets;
 mod service;
+mod subjects;
 pub(crate) mod topics;
 mod verifications;
 

@@ -29,6 +29,8 @@ pub(super) enum Need {
     /// Publishing to any topic that begins with one of these.
     Targets(Vec<String>),
     DeadLetters(AccessAction, String),
+    /// Naming the connector as the user of a schema, which keeps the subject from being deleted.
+    Schemas(String),
 }
 
 impl Need {
@@ -39,6 +41,9 @@ impl Need {
             Self::ShareGroup(group) => Some((AccessAction::Consume, Resource::Group(group))),
             Self::Secret(name) => Some((AccessAction::Use, Resource::Secret(name))),
             Self::DeadLetters(action, topic) => Some((*action, Resource::Topic(topic))),
+            Self::Schemas(connector) => {
+                Some((AccessAction::Describe, Resource::Connector(connector)))
+            }
             Self::UnnamedFile(_) | Self::Targets(_) => None,
         }
     }
@@ -73,6 +78,10 @@ impl fmt::Display for Need {
                 f,
                 "publish to the connector's topics, topic:{}*",
                 prefixes.join("* or topic:")
+            ),
+            Self::Schemas(connector) => write!(
+                f,
+                "describe connector:{connector}, which is needed to register its schemas"
             ),
             Self::DeadLetters(action, topic) => {
                 write!(f, "{action} topic:{topic}, the dead-letter topic")
@@ -165,6 +174,9 @@ fn connector_needs(node: &Node, name: &WorkName, work: &Work) -> BTreeSet<Need> 
     let files = files.into_iter().flatten().filter(is_known);
     needs.extend(files.map(|path| file(node, path)));
     needs.insert(Need::Targets(TopicPatterns::prefixes(&settings)));
+    if settings.has_avro() {
+        needs.insert(Need::Schemas(name.to_string()));
+    }
     if let OnError::DeadLetter { topic } = &settings.on_error
         && is_known(&topic)
     {

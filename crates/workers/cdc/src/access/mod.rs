@@ -42,9 +42,14 @@ impl TopicAccess {
 
     /// Describes and creates topics with the rights of the owner.
     pub(crate) fn admin(&self) -> Admin {
+        self.client().admin()
+    }
+
+    /// A client with the rights of the owner.
+    pub(crate) fn client(&self) -> Client {
         match &self.rights.principal {
-            Some(principal) => self.client.on_behalf_of(principal.clone()).admin(),
-            None => self.client.admin(),
+            Some(principal) => self.client.on_behalf_of(principal.clone()),
+            None => self.client.clone(),
         }
     }
 

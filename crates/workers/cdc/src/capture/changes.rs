@@ -123,7 +123,7 @@ impl Capture {
                 self.table_proof.on_relation(relation.id);
                 Box::pin(self.columns.on_relation(&self.session, &relation)).await?;
                 self.stream
-                    .learn_table(&relation, &self.settings, &self.session)
+                    .learn_table(&relation, &self.settings, &self.session, &mut self.progress)
                     .await?;
             }
             Message::Insert { relation, new } => {
@@ -378,9 +378,13 @@ impl Capture {
             return self.router.route_change(captured, change, counts).await;
         };
         let events = self.router.route_change(captured, change, counts).await?;
-        let events = self
+        let mut events = self
             .writer
             .divert_refused(events, self.progress.current(), counts)
+            .await?;
+        // The cleaner recognises a refused record by its final bytes.
+        self.writer
+            .add_schema_ids(&mut events, &mut self.progress)
             .await?;
         self.cleaner
             .note_row(table, &change.kind, &events, self.stream.position());
@@ -428,6 +432,8 @@ impl Capture {
     async fn write_piece(&mut self, piece: ReadyPiece) -> Result<(), CaptureError> {
         let now_ms = (self.clock)().as_millis();
         let step = self.writer.begin_step(now_ms * 1_000);
+        let table = piece.chunk.captured().table();
+        self.progress.note_columns(&self.settings, table);
         let mut events = Vec::with_capacity(piece.rows.len());
         for index in piece.rows {
             if let Some(change) = piece.chunk.change(index, now_ms) {

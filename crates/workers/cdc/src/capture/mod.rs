@@ -30,6 +30,7 @@ mod proof;
 mod ready_chunk;
 mod requests;
 mod router;
+mod schema_ids;
 mod start;
 mod status;
 mod stream;

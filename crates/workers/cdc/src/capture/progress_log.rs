@@ -1,8 +1,10 @@
 //! The progress of a connector, together with the journal that saves it.
 
+use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::ClientError;
 use flotilla_worker::Journal;
 
+use crate::change::Table;
 use crate::continuity::Finding;
 use crate::progress::{Event, Progress};
 
@@ -36,6 +38,15 @@ impl ProgressLog {
             self.apply(Event::Continuity(Finding::Stale { table }));
         }
         self.apply(Event::Continuity(finding))
+    }
+
+    /// Remembers what the Avro schemas of a table are made of.
+    pub(super) fn note_columns(&mut self, settings: &ConnectorSettings, table: &Table) {
+        if settings.has_avro()
+            && let Some(event) = self.progress.avro.event_for(table)
+        {
+            self.apply(Event::Avro(event));
+        }
     }
 
     /// Returns when one append to the journal has completed. Cancel safe.

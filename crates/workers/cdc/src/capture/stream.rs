@@ -11,6 +11,7 @@ use flotilla_postgres::{
 };
 use flotilla_worker::Clock;
 
+use super::progress_log::ProgressLog;
 use crate::change::Origin;
 use crate::error::CaptureError;
 use crate::position::Part;
@@ -148,8 +149,16 @@ impl Stream {
         relation: &Relation,
         settings: &ConnectorSettings,
         session: &Session,
+        progress: &mut ProgressLog,
     ) -> Result<(), PostgresError> {
-        self.tables.learn(relation, settings, session).await
+        let saved = &progress.current().avro;
+        self.tables
+            .learn(relation, settings, session, saved)
+            .await?;
+        if let Some(captured) = self.tables.get(relation.id) {
+            progress.note_columns(settings, captured.table());
+        }
+        Ok(())
     }
 
     /// Opens a transaction whose records belong to `step`.

@@ -195,7 +195,12 @@ impl Capture {
             tables_warning: self.table_proof.warning(),
             gaps_warning: self.verifier.show_gaps(progress),
             is_proven: self.log_proof.is_proven(),
-            row_warnings: (self.copier.warnings().cloned().chain(self.writer.warning())).collect(),
+            row_warnings: (self
+                .copier
+                .warnings()
+                .cloned()
+                .chain(self.writer.warnings()))
+            .collect(),
             server_warning: self.server.warning(),
             archive_warning: self.archive_gate.as_ref().and_then(ArchiveGate::warning),
             early_table: self.copier.early_table(progress),

@@ -304,6 +304,7 @@ impl Verifier {
             link: CaptureLink(link),
             assigned: assigned.clone(),
             partitions: current.partitions.clone(),
+            avro: current.avro.clone(),
             own_tokens: current.owners.clone(),
             tables,
             captured,

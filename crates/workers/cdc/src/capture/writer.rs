@@ -16,7 +16,9 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::progress_log::ProgressLog;
+use super::schema_ids::SchemaIds;
 use crate::access::TopicAccess;
+use crate::avro::Registry;
 use crate::context::Context;
 use crate::dead_letter::DeadLetters;
 use crate::error::CaptureError;
@@ -37,6 +39,7 @@ pub(super) struct Writer {
     access: TopicAccess,
     dead_letters: Arc<DeadLetters>,
     settings: Arc<ConnectorSettings>,
+    schema_ids: SchemaIds,
     sink: Sink,
     reports: mpsc::UnboundedReceiver<LaneReport>,
     steps: Steps,
@@ -55,6 +58,7 @@ impl Writer {
         access: TopicAccess,
         settings: Arc<ConnectorSettings>,
         owner: ProducerOwner,
+        connector: &str,
         slot: u64,
         dead_letters: Arc<DeadLetters>,
     ) -> Self {
@@ -70,7 +74,10 @@ impl Writer {
             reports: sender,
             dead_letters: Arc::clone(&dead_letters),
         });
+        let registry = Registry::new(access.client());
+        let accepts_key_changes = settings.avro.accepts_key_changes;
         Self {
+            schema_ids: SchemaIds::new(registry, connector.to_owned(), accepts_key_changes),
             access,
             dead_letters,
             settings,
@@ -100,9 +107,12 @@ impl Writer {
         self.failure.as_deref()
     }
 
-    /// Says that changes were skipped, if that is so.
-    pub(super) fn warning(&self) -> Option<String> {
-        self.dead_letters.warning()
+    /// Says that changes were skipped, and what the registry has found in new schemas.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.dead_letters
+            .warning()
+            .into_iter()
+            .chain(self.schema_ids.warning())
     }
 
     /// Begins a step and returns its number.
@@ -130,10 +140,10 @@ impl Writer {
         self.steps.oldest_micros()
     }
 
-    /// Queues the events of one change or piece. It waits only for new topics.
+    /// Queues the events of one change or piece. It waits only for new topics and new schemas.
     pub(super) async fn write(
         &mut self,
-        events: Vec<Event>,
+        mut events: Vec<Event>,
         placement: Placement,
         progress: &mut ProgressLog,
     ) -> Result<(), CaptureError> {
@@ -142,8 +152,21 @@ impl Writer {
                 self.open_topic(event, progress).await?;
             }
         }
+        self.add_schema_ids(&mut events, progress).await?;
         let groups = self.sink.send(events, placement);
         self.steps.add(placement.step, groups);
+        Ok(())
+    }
+
+    /// Makes Avro keys and values final.
+    pub(super) async fn add_schema_ids(
+        &mut self,
+        events: &mut [Event],
+        progress: &mut ProgressLog,
+    ) -> Result<(), CaptureError> {
+        for event in events {
+            self.schema_ids.add_to(event, progress).await?;
+        }
         Ok(())
     }
 
@@ -274,7 +297,9 @@ impl Writer {
     }
 }
 
+/// Avro becomes JSON, because its schema cannot be registered for this topic.
 fn letter(topic: TopicName, event: Event) -> ProducerRecord {
+    let event = event.clone().into_decoded().unwrap_or(event);
     let headers = event.headers.into_iter();
     ProducerRecord {
         topic,

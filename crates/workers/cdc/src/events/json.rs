@@ -4,6 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
+/// A buffer that is used again keeps at most this much memory.
+pub(super) const KEPT_BYTES_MAX: usize = 1 << 20;
+
 /// A string in quotes.
 pub(super) fn write_text(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
@@ -106,7 +109,6 @@ pub(super) fn write_base64(bytes: &[u8], out: &mut Vec<u8>) {
 
 /// The content of a buffer whose memory is used again, unless it has become large.
 pub(super) fn take(buffer: &mut Vec<u8>) -> Bytes {
-    const KEPT_BYTES_MAX: usize = 1 << 20;
     if buffer.capacity() > KEPT_BYTES_MAX {
         return std::mem::take(buffer).into();
     }

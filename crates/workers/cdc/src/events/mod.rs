@@ -34,8 +34,9 @@ mod writer_test;
 
 use bytes::Bytes;
 use flotilla_cdc_config::{ConnectorSettings, EventFormat, Operation};
+use flotilla_transforms::AvroSchemas;
 
-pub(crate) use self::debezium::CONTEXT_HEADERS;
+pub(crate) use self::debezium::{AvroParts, CONTEXT_HEADERS};
 use self::debezium::{DebeziumForm, Schemas, heartbeat_event, message_event, transaction_event};
 use self::kbroker::KbrokerForm;
 pub(crate) use self::loss::Losses;
@@ -62,7 +63,12 @@ enum Form {
 }
 
 impl EventWriter {
+    #[cfg(test)]
     pub(crate) fn new(settings: ConnectorSettings) -> Self {
+        Self::with_avro(settings, AvroParts::default())
+    }
+
+    pub(crate) fn with_avro(settings: ConnectorSettings, avro: AvroParts) -> Self {
         let (form, schemas) = match settings.format {
             EventFormat::Kbroker => (Form::Kbroker(KbrokerForm::default()), Schemas::default()),
             EventFormat::Debezium {
@@ -74,7 +80,7 @@ impl EventWriter {
                     value: value_schemas,
                 };
                 (
-                    Form::Debezium(DebeziumForm::new(&settings, schemas)),
+                    Form::Debezium(DebeziumForm::new(&settings, schemas, avro)),
                     schemas,
                 )
             }
@@ -185,6 +191,7 @@ fn event(topic: &str, key: Option<Bytes>, value: Option<Bytes>) -> Event {
         headers: Vec::new(),
         timestamp_ms: None,
         partition: None,
+        avro: AvroSchemas::default(),
     }
 }
 

@@ -23,6 +23,7 @@ pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
     ConnectorSettings {
         rows: None,
         chain: None,
+        avro: flotilla_cdc_config::AvroSettings::default(),
         database: Database {
             hosts: Vec::new(),
             target: flotilla_cdc_config::TargetServer::Any,

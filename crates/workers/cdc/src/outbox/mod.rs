@@ -18,6 +18,7 @@ use flotilla_cdc_config::{
 };
 use flotilla_client::TopicName;
 use flotilla_json::quoted;
+use flotilla_transforms::AvroSchemas;
 use serde_json::json;
 
 use crate::change::{Change, ChangeKind, Origin, Table};
@@ -157,6 +158,7 @@ impl OutboxRouter {
                 None => None,
             },
             partition,
+            avro: AvroSchemas::default(),
         })
     }
 

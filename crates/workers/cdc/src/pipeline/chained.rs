@@ -1,18 +1,22 @@
 //! Passes events through the chain of transformations.
 
 use flotilla_cdc_config::{
-    Action, ConnectorSettings, EventFormat, OutboxForm, Side, valid_topic_name,
+    Action, Chain, ConnectorSettings, Converter, EventFormat, OutboxForm, Side, valid_topic_name,
 };
 use flotilla_client::TopicName;
 use flotilla_transforms::{Encoding, Encodings, Handover, Record, TransformError, Transformer};
 
 use crate::change::{Origin, Table};
 use crate::event::{Event, EventError};
-use crate::events::CONTEXT_HEADERS;
+use crate::events::{AvroParts, CONTEXT_HEADERS};
 
 pub(super) struct Chained {
     transformer: Transformer,
+    /// Of the events of heartbeats, messages and transactions.
+    others: Encodings,
     tables: Encodings,
+    avro: AvroParts,
+    leaves_tables_alone: bool,
     outbox: Encodings,
     needs_envelope: bool,
 }
@@ -44,8 +48,18 @@ impl Chained {
             }
         };
         let (before, after) = chain.around_outbox();
+        let avro = avro_parts(&chain, settings.outbox.is_some());
+        let table_encoding = |is_final| if is_final { Encoding::Opaque } else { encoding };
+        let has_only_router = chain
+            .steps
+            .iter()
+            .all(|step| matches!(step.action, Action::Outbox));
+        let needs_schema = |side| {
+            converter_of(&chain, side).avro().is_some()
+                || after.iter().any(|step| step.action.reads(side))
+        };
         let outbox_encoding = |side, form: Option<&mut OutboxForm>| match form {
-            Some(form) if after.iter().any(|step| step.action.reads(side)) => {
+            Some(form) if needs_schema(side) => {
                 *form = OutboxForm::Json { has_schema: true };
                 Encoding::WithSchema
             }
@@ -53,10 +67,16 @@ impl Chained {
         };
         let outbox = &mut settings.outbox;
         Some(Self {
-            tables: Encodings {
+            others: Encodings {
                 key: encoding,
                 value: encoding,
             },
+            tables: Encodings {
+                key: table_encoding(avro.key.is_some()),
+                value: table_encoding(avro.value.is_some()),
+            },
+            avro,
+            leaves_tables_alone: has_only_router && avro.key.is_some() && avro.value.is_some(),
             outbox: Encodings {
                 key: outbox_encoding(
                     Side::Key,
@@ -72,7 +92,23 @@ impl Chained {
         })
     }
 
+    /// What the writer of events has to do about Avro.
+    pub(super) fn avro(&self) -> AvroParts {
+        self.avro
+    }
+
+    /// Whether the events of tables are final when they are written.
+    pub(super) fn leaves_tables_alone(&self) -> bool {
+        self.leaves_tables_alone
+    }
+
+    /// For an event that belongs to no table.
     pub(super) fn apply(&mut self, event: Event) -> Result<Option<Event>, EventError> {
+        let record = self.transformer.apply(event.into(), self.others)?;
+        Ok(record.map(with_valid_topic))
+    }
+
+    pub(super) fn apply_to_table(&mut self, event: Event) -> Result<Option<Event>, EventError> {
         let record = self.transformer.apply(event.into(), self.tables)?;
         Ok(record.map(with_valid_topic))
     }
@@ -116,6 +152,27 @@ impl Chained {
     }
 }
 
+fn avro_parts(chain: &Chain, has_outbox: bool) -> AvroParts {
+    // The steps before an event router get envelopes, of which the router needs the row.
+    let needs_envelope = has_outbox && !chain.around_outbox().0.is_empty();
+    let at_once = |side| {
+        let is_needed = needs_envelope || chain.steps.iter().any(|step| step.action.touches(side));
+        converter_of(chain, side).avro().filter(|_| !is_needed)
+    };
+    AvroParts {
+        key: at_once(Side::Key),
+        value: at_once(Side::Value),
+        has_strict_values: chain.converters.value.avro().is_some(),
+    }
+}
+
+fn converter_of(chain: &Chain, side: Side) -> Converter {
+    match side {
+        Side::Key => chain.converters.key,
+        Side::Value => chain.converters.value,
+    }
+}
+
 fn with_valid_topic(record: Record) -> Event {
     Event {
         topic: valid_topic_name(&record.topic),
@@ -132,6 +189,7 @@ impl From<Event> for Record {
             headers: event.headers,
             timestamp_ms: event.timestamp_ms,
             partition: event.partition,
+            avro: event.avro,
         }
     }
 }
@@ -145,6 +203,7 @@ impl From<Record> for Event {
             headers: record.headers,
             timestamp_ms: record.timestamp_ms,
             partition: record.partition,
+            avro: record.avro,
         }
     }
 }

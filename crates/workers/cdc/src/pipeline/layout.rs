@@ -52,15 +52,15 @@ pub(crate) fn layout(settings: &ConnectorSettings, table: &Table) -> Result<Layo
         return Ok(layout);
     };
     if matches!(chain.converters.value, Converter::Text | Converter::Bytes) {
-        return Err("value.converter does not write JSON".to_owned());
+        return Err("value.converter writes neither JSON nor Avro".to_owned());
     }
     if matches!(chain.converters.key, Converter::Text | Converter::Bytes) {
         layout.key = KeyLayout::Derived;
     }
     let key = key_columns(settings, table).into_iter();
-    let key_names: BTreeSet<_> = key
-        .map(|place| table.columns[place].name.as_str())
-        .collect();
+    let key_names = key.map(|place| settings.avro.field_names.apply(&table.columns[place].name));
+    let key_names: Vec<_> = key_names.collect();
+    let key_names: BTreeSet<&str> = key_names.iter().map(AsRef::as_ref).collect();
     let traced = chain.trace(&settings.original_topic(&table.schema, &table.name));
     for step in traced.into_iter().flat_map(|(steps, _)| steps) {
         let lost = |part| {

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The writers rename topics and apply `JsonConverter` by themselves, and `row_events` extracts rows from their text. Only other
-//! transformations and converters need a chain, which takes each event apart.
+//! transformations and converters need a chain, which takes each event apart. Keys and values that no step looks into become Avro
+//! in the writer.
 
 mod chained;
 mod concealment;
@@ -44,11 +45,12 @@ impl Pipeline {
     pub(crate) fn new(settings: &ConnectorSettings) -> Self {
         let mut settings = settings.clone();
         let chain = Chained::take_from(&mut settings);
+        let avro = chain.as_ref().map(Chained::avro).unwrap_or_default();
         Self {
             outbox: OutboxRouter::of(&settings),
             outbox_columns: OutboxColumns::default(),
             rows: settings.rows.clone(),
-            events: EventWriter::new(settings),
+            events: EventWriter::with_avro(settings, avro),
             chain,
         }
     }
@@ -59,10 +61,11 @@ impl Pipeline {
         match (&mut self.chain, &self.rows) {
             (None, None) => Ok(events),
             (None, Some(rows)) => row_events::rows(rows, events),
+            (Some(chain), _) if chain.leaves_tables_alone() => Ok(events),
             (Some(chain), _) => {
                 let events = events
                     .into_iter()
-                    .filter_map(|event| chain.apply(event).transpose());
+                    .filter_map(|event| chain.apply_to_table(event).transpose());
                 let events = events.collect::<Result<_, _>>();
                 events.map_err(|error| of_table(change.table, &error))
             }

@@ -223,6 +223,7 @@ mod tests {
             headers: Vec::new(),
             timestamp_ms: None,
             partition: None,
+            avro: Default::default(),
         }
     }
 

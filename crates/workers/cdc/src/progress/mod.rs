@@ -2,6 +2,7 @@
 //!
 //! How far changes are stored is not part of it: the partitions know that, see [`Position`](crate::position::Position).
 
+mod avro;
 mod control;
 mod stored;
 mod verified;
@@ -13,6 +14,7 @@ use flotilla_types::FencingToken;
 use flotilla_worker::{Entry, Incarnation};
 use minicbor::{Decode, Encode};
 
+pub(crate) use self::avro::{AvroEvent, AvroProgress};
 pub(crate) use self::control::{Control, WrittenPart};
 use self::stored::{HAS_EVIDENCE, Stored};
 pub(crate) use self::verified::{Verified, VerifiedEvent};
@@ -89,6 +91,9 @@ pub(crate) struct Progress {
     #[n(18)]
     #[cbor(default)]
     pub(crate) owners: BTreeSet<u64>,
+    #[n(19)]
+    #[cbor(default)]
+    pub(crate) avro: AvroProgress,
 }
 
 /// The progress of the copy of one table.
@@ -257,6 +262,9 @@ pub(crate) enum Event {
     /// It is saved in another form, too.
     #[n(17)]
     Hidden(#[n(0)] HiddenColumns),
+    /// Only connectors of format level 3 have it.
+    #[n(18)]
+    Avro(#[n(0)] AvroEvent),
 }
 
 /// The saved state of the replication slot of a connector.
@@ -428,6 +436,7 @@ impl flotilla_worker::Progress for Progress {
             Event::Verified(event) => self.verified.apply(event),
             Event::Control(control) => self.control.clone_from(control),
             Event::Hidden(hidden) => self.hidden.clone_from(hidden),
+            Event::Avro(event) => self.avro.apply(event),
             Event::CreateSlot { begins } => self.is_creating = *begins,
             Event::NoOutboxes { tables } => {
                 self.complete.retain(|table| !tables.contains(table));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use flotilla_client::{OffsetSpec, TopicName};
 use flotilla_postgres::Lsn;
 
-use super::events::payload;
+use super::events::{RecordDecoder, payload};
 use super::keys::{Entry, RANGES, Ranges, Verdict, entries};
 use super::scan::{Scan, scratch_error};
 use super::table_reader::{KeyRange, TableReader};
@@ -44,6 +44,7 @@ pub(super) struct Repair<'a> {
     pub(super) tables: &'a TableReader,
     pub(super) table: &'a Table,
     pub(super) topic: &'a TopicName,
+    pub(super) decoder: &'a mut RecordDecoder,
     pub(super) changed: Arc<Changed>,
     /// They may be all that the topic has of their rows.
     pub(super) keeps_former_keys: bool,
@@ -55,6 +56,8 @@ pub(super) struct Repair<'a> {
 #[derive(Default)]
 pub(super) struct Batch {
     repairs: Vec<(u64, Vec<Event>)>,
+    /// For each repair, its hash and that of its key.
+    hashes: Vec<(u64, u64)>,
     bytes: usize,
 }
 
@@ -124,8 +127,13 @@ impl Repair<'_> {
                 if self.keeps_former_keys && !scan.reader.is_present_key(key) {
                     continue;
                 }
-                if let Some(events) = scan.delete(key, self.origin(position)) {
-                    self.add(self.changed.of_key(key), events).await?;
+                let mut events = scan.delete(key, self.origin(position));
+                if !scan.reader.is_present_key(key) {
+                    let former = |event| self.decoder.with_former_key(event);
+                    events = events.and_then(|events| events.into_iter().map(former).collect());
+                }
+                if let Some(events) = events {
+                    self.add(self.changed.of_key(key), key, events).await?;
                 }
             }
         }
@@ -158,9 +166,9 @@ impl Repair<'_> {
             let origin = self.origin(chunk.seen_at);
             for row in &chunk.rows {
                 if let Some(event) = scan.renderer.row(row, origin)
-                    && keys.remove(payload(event.key.as_deref().unwrap_or_default()))
+                    && let Some(key) = keys.take(payload(event.key.as_deref().unwrap_or_default()))
                 {
-                    self.add(self.changed.of_row(self.table, row), vec![event])
+                    self.add(self.changed.of_row(self.table, row), &key, vec![event])
                         .await?;
                 }
             }
@@ -179,7 +187,13 @@ impl Repair<'_> {
         Ok(())
     }
 
-    async fn add(&mut self, hash: u64, events: Vec<Event>) -> Result<(), CaptureError> {
+    /// A key whose events cannot be encoded counts as not repaired.
+    async fn add(&mut self, hash: u64, key: &[u8], events: Vec<Event>) -> Result<(), CaptureError> {
+        let events: Option<Vec<_>> = events.into_iter().map(Event::into_encoded).collect();
+        let Some(events) = events else {
+            return Ok(());
+        };
+        self.batch.hashes.push((hash, self.changed.of_key(key)));
         for event in &events {
             let parts = [&event.key, &event.value].into_iter().flatten();
             self.batch.bytes += EVENT_OVERHEAD_BYTES + parts.map(|part| part.len()).sum::<usize>();
@@ -198,7 +212,9 @@ impl Repair<'_> {
             return Ok(());
         }
         let (name, client) = (self.table.full_name(), &self.context.client);
-        let Batch { repairs, .. } = std::mem::take(&mut self.batch);
+        let Batch {
+            repairs, hashes, ..
+        } = std::mem::take(&mut self.batch);
         // The end of the log is after all changes that the rows of the batch contain, and after the previous batch.
         let Some(position) = self
             .tables
@@ -210,11 +226,6 @@ impl Repair<'_> {
             self.changed.note_all();
             return Ok(());
         };
-        let hashes = repairs.iter().filter_map(|(hash, events)| {
-            let key = payload(events.first()?.key.as_deref()?);
-            Some((*hash, self.changed.of_key(key)))
-        });
-        let hashes: Vec<_> = hashes.collect();
         let ends = offsets(client, self.topic, OffsetSpec::Latest).await?;
         let changed = Some(Arc::clone(&self.changed));
         self.link
@@ -222,7 +233,7 @@ impl Repair<'_> {
             .await?;
         let mut lacking: HashSet<_> = hashes.iter().map(|(_, key)| *key).collect();
         let mut reader = TopicReader::new(client.clone(), self.topic.clone(), ends);
-        let reading = reader.read(|records, _| {
+        let reading = reader.read(self.decoder, |records, _| {
             for key in records.iter().filter_map(|record| record.key.as_deref()) {
                 lacking.remove(&self.changed.of_key(payload(key)));
             }

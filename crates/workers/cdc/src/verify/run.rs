@@ -6,11 +6,12 @@ use std::sync::Arc;
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::{OffsetSpec, TopicName};
 use flotilla_net::memory::budget;
-use flotilla_postgres::{Session, Source};
+use flotilla_postgres::{Row, Session, Source};
 use flotilla_protocol::v1::{TableVerification, VerificationOutcome};
+use flotilla_types::{SchemaId, SubjectName};
 
 use super::board::{Assigned, Purpose};
-use super::events::Renderer;
+use super::events::{RecordDecoder, Renderer};
 use super::result::{Tally, not_verified};
 use super::scan::Scan;
 use super::table_check::TableCheck;
@@ -18,12 +19,15 @@ use super::table_reader::TableReader;
 use super::topic_reader::offsets;
 use super::turn::CaptureLink;
 use crate::access::TopicAccess;
+use crate::avro::Registry;
+use crate::change::Origin;
 use crate::context::Context;
 use crate::continuity::Remainder;
 use crate::copy::Chunk;
 use crate::error::CaptureError;
 use crate::limits::VERIFICATION_KEYS_MAX;
 use crate::pipeline::layout;
+use crate::progress::AvroProgress;
 use crate::publication::uncaptured_tables;
 
 /// The buffers of the ranges, approximately. Chunks and fetched records have leases of their own.
@@ -47,6 +51,7 @@ pub(crate) struct Run {
     pub(crate) captured: Vec<String>,
     /// The number of partitions to which the connector distributes the records of each topic.
     pub(crate) partitions: BTreeMap<String, u32>,
+    pub(crate) avro: AvroProgress,
     /// The fencing tokens of the owners of the connector.
     pub(crate) own_tokens: BTreeSet<u64>,
 }
@@ -188,13 +193,22 @@ impl Run {
                 .await?
                 .len() as u32,
         };
+        let registry = Registry::new(self.access.client());
+        let key_id = self.key_id(&registry, &mut renderer, &rows, &topic).await?;
         let check = TableCheck {
             context: &self.context,
             settings: &self.settings,
             link: &self.link,
             assigned: &self.assigned,
             tables: &mut shared.reader,
-            scan: Scan::new(renderer, reader, partitions, self.context.scratch.clone()),
+            decoder: RecordDecoder::new(registry, &self.settings),
+            scan: Scan::new(
+                renderer,
+                reader,
+                partitions,
+                key_id,
+                self.context.scratch.clone(),
+            ),
             tally: Tally::new(shared.keys_left),
             table,
             topic,
@@ -205,6 +219,26 @@ impl Run {
             .run()
             .await?
             .map_err(|reason| RunError::NotNow(reason.to_owned()))
+    }
+
+    /// The id with which the connector writes the keys of these rows. `None` unless it has written such keys as Avro.
+    async fn key_id(
+        &self,
+        registry: &Registry,
+        renderer: &mut Renderer,
+        rows: &[Row],
+        topic: &TopicName,
+    ) -> Result<Option<SchemaId>, CaptureError> {
+        let example = rows
+            .iter()
+            .find_map(|row| renderer.row(row, Origin::default()));
+        let Some(schema) = example.and_then(|event| event.avro.key) else {
+            return Ok(None);
+        };
+        let mut ids = self.avro.key_ids(topic.as_str());
+        ids.extend(registry.latest_id(&SubjectName::of_keys(topic)).await?);
+        let found = registry.find_for_keys(ids, &schema).await?;
+        Ok(found.map(|schema| schema.id))
     }
 
     /// The tables of each topic.

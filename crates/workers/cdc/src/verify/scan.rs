@@ -5,10 +5,11 @@ use std::io;
 
 use flotilla_client::ConsumerRecord;
 use flotilla_postgres::Row;
-use flotilla_types::partition_of_key;
+use flotilla_types::{SchemaId, partition_of_key};
 
 use super::events::{EventReader, FormerKeys, Meaning, Renderer, payload};
 use super::keys::{Comparison, Content, Entry, RANGES, Ranges, Rules, Stamp, entries};
+use crate::avro::framed;
 use crate::change::Origin;
 use crate::context::Scratch;
 use crate::error::CaptureError;
@@ -28,6 +29,8 @@ pub(super) struct Scan {
     pub(super) unwritable: u64,
     /// The number of partitions to which the connector distributes the records.
     partitions: u32,
+    /// The id in front of the keys of rows, if these are Avro.
+    key_id: Option<SchemaId>,
     former_keys: FormerKeys,
     ranges: Ranges,
     hasher: RandomState,
@@ -39,6 +42,7 @@ impl Scan {
         renderer: Renderer,
         reader: EventReader,
         partitions: u32,
+        key_id: Option<SchemaId>,
         scratch: Scratch,
     ) -> Self {
         Self {
@@ -47,6 +51,7 @@ impl Scan {
             truncate: None,
             unwritable: 0,
             partitions: partitions.max(1),
+            key_id,
             former_keys: FormerKeys::default(),
             ranges: Ranges::new(scratch),
             hasher: RandomState::new(),
@@ -57,17 +62,22 @@ impl Scan {
     pub(super) fn add_rows(&mut self, chunk: u32, rows: &[Row]) -> Result<(), CaptureError> {
         for row in rows {
             let event = self.renderer.row(row, Origin::default());
-            let parts = event.and_then(|event| event.key.zip(event.value));
-            let Some((key, _)) =
-                parts.filter(|(_, value)| self.reader.read_own(value, &mut self.checksums))
+            let parts =
+                event.and_then(|event| Some((event.encoded_key()?, event.key?, event.value?)));
+            let Some((body, key, _)) =
+                parts.filter(|(.., value)| self.reader.read_own(value, &mut self.checksums))
             else {
                 self.unwritable += 1;
                 continue;
             };
+            let stored = match self.key_id {
+                Some(id) => framed(id, &body),
+                None => body,
+            };
             let entry = Entry::Row {
                 key: payload(&key),
                 chunk,
-                partition: partition_of_key(&key, self.partitions).get(),
+                partition: partition_of_key(&stored, self.partitions).get(),
                 checksums: &self.checksums,
             };
             push(&mut self.ranges, &self.hasher, &entry)?;

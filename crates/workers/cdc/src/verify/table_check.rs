@@ -9,7 +9,7 @@ use flotilla_postgres::Lsn;
 use flotilla_protocol::v1::TableVerification;
 
 use super::board::{Assigned, Purpose};
-use super::events::Deletes;
+use super::events::{Deletes, RecordDecoder};
 use super::keys::{RANGES, Rules, Stamp, Verdict};
 use super::repair::{Batch, Differences, Repair};
 use super::result::{Tally, remaining};
@@ -36,6 +36,7 @@ pub(super) struct TableCheck<'a> {
     pub(super) deletes: Deletes,
     /// Those of the owners of this connector.
     pub(super) own_tokens: &'a BTreeSet<u64>,
+    pub(super) decoder: RecordDecoder,
     pub(super) scan: Scan,
     pub(super) tally: Tally,
 }
@@ -81,6 +82,12 @@ impl TableCheck<'_> {
         }
         let rules = self.rules(began_at, reader.log_start(), &view);
         let differences = self.compare(&rules).await?;
+        if self.decoder.unreadable_keys > 0 {
+            self.tally.notes.push(format!(
+                "not compared: {} records, because their keys are not Avro with a schema of the registry",
+                self.decoder.unreadable_keys
+            ));
+        }
         if let Some(changed) = changed {
             self.repair(changed, &differences, &chunks, position)
                 .await?;
@@ -127,12 +134,12 @@ impl TableCheck<'_> {
     }
 
     async fn read_topic(&mut self, reader: &mut TopicReader) -> Result<(), CaptureError> {
-        let reading = reader.read(|records, owners| {
+        let reading = reader.read(&mut self.decoder, |records, owners| {
             self.tally.counts.records += records.len() as u64;
-            self.show(&format!(
-                "{} records of {} are read",
-                self.tally.counts.records, self.topic
-            ));
+            let table = self.table.full_name();
+            let count = self.tally.counts.records;
+            let detail = format!("{table}: {count} records of {} are read", self.topic);
+            self.assigned.show(detail, &self.tally.counts);
             self.scan.add_records(records, |record| {
                 let batches = &owners[..owners.partition_point(|(first, _)| *first <= record.offset)];
                 matches!(batches.last(), Some((_, Some(token))) if self.own_tokens.contains(&token.get()))
@@ -237,6 +244,7 @@ impl TableCheck<'_> {
             tables: self.tables,
             table: &self.table,
             topic: &self.topic,
+            decoder: &mut self.decoder,
             changed: Arc::clone(&changed),
             keeps_former_keys,
             batch: Batch::default(),

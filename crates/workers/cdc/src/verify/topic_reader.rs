@@ -10,6 +10,7 @@ use flotilla_client::{
 use flotilla_net::memory::{Lease, budget};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::events::RecordDecoder;
 use crate::error::CaptureError;
 
 const FETCH_BYTES: usize = 2 << 20;
@@ -49,6 +50,7 @@ impl TopicReader {
     /// Reads at least all records that the topic has now.
     pub(super) async fn read(
         &mut self,
+        decoder: &mut RecordDecoder,
         mut take: impl FnMut(&[ConsumerRecord], &BatchOwners) -> Result<(), CaptureError>,
     ) -> Result<(), CaptureError> {
         let ends = offsets(&self.client, &self.topic, OffsetSpec::Latest).await?;
@@ -63,8 +65,11 @@ impl TopicReader {
         self.log_start.resize(ends.len(), 0);
         for (partition, end) in ends.into_iter().enumerate() {
             // Compaction can have removed a record in favour of one that was written after `end`.
-            let end = self.read_partition(partition, end, &mut take).await?;
-            self.read_partition(partition, end, &mut take).await?;
+            let end = self
+                .read_partition(partition, end, decoder, &mut take)
+                .await?;
+            self.read_partition(partition, end, decoder, &mut take)
+                .await?;
         }
         Ok(())
     }
@@ -74,6 +79,7 @@ impl TopicReader {
         &mut self,
         partition: usize,
         end: u64,
+        decoder: &mut RecordDecoder,
         take: &mut impl FnMut(&[ConsumerRecord], &BatchOwners) -> Result<(), CaptureError>,
     ) -> Result<u64, CaptureError> {
         let (mut high_watermark, mut ahead, mut stalls) = (end, None, 0);
@@ -94,7 +100,21 @@ impl TopicReader {
             self.next[partition] = fetched.next.get();
             high_watermark = fetched.high_watermark.get();
             ahead = (self.next[partition] < end).then(|| self.fetch(partition));
-            take(&fetched.records, &owners)?;
+            // JSON can be much larger than its Avro, so only some of the records are decoded at a time.
+            let mut decoded = Vec::new();
+            let mut bytes = 0;
+            for mut record in fetched.records {
+                decoder.decode(&mut record).await?;
+                let parts = [&record.key, &record.value].into_iter().flatten();
+                bytes += parts.map(|part| part.len()).sum::<usize>();
+                decoded.push(record);
+                if bytes >= FETCH_BYTES {
+                    take(&decoded, &owners)?;
+                    decoded.clear();
+                    bytes = 0;
+                }
+            }
+            take(&decoded, &owners)?;
         }
         Ok(high_watermark)
     }

@@ -119,10 +119,10 @@ impl Changed {
             .into_iter()
             .flatten()
             .map(|row| self.of_row(table, row));
-        let keys = events.iter().filter_map(|event| event.key.as_deref());
+        let keys = events.iter().filter_map(Event::decoded_key);
         let mut hashes = self.hashes.lock();
         if let Some(hashes) = hashes.as_mut() {
-            hashes.extend(rows.chain(keys.map(|key| self.of_key(payload(key)))));
+            hashes.extend(rows.chain(keys.map(|key| self.of_key(payload(&key)))));
         }
         hashes.take_if(|hashes| hashes.len() > CHANGED_MAX);
     }

@@ -14,9 +14,9 @@ use crate::scalar::Scalar;
 use crate::schema::{Description, Kind, Schema};
 
 /// The schema of the deepest payload that an outbox expands has two levels for each of its 128.
-const DEPTH: usize = 264;
+pub(super) const DEPTH: usize = 264;
 /// The rows of an outbox can name any number of topics.
-const CACHED_TOPICS_MAX: usize = 1024;
+pub(super) const CACHED_TOPICS_MAX: usize = 1024;
 const CACHED_SCHEMA_BYTES_MAX: usize = 64 << 10;
 
 /// The form in which a key or a value is passed to a [`Transformer`](crate::Transformer).
@@ -87,7 +87,7 @@ impl Reader {
     }
 }
 
-fn read_schema(node: &Node<'_>) -> Option<Arc<Schema>> {
+pub(super) fn read_schema(node: &Node<'_>) -> Option<Arc<Schema>> {
     let text = |name| node.get(name).map(Node::unquoted);
     let kind = match text("type")?.as_str() {
         "int8" => Kind::Int8,

@@ -5,7 +5,7 @@ use flotilla_postgres::Value;
 use serde_json::json;
 
 use super::default_value::default_value;
-use super::value_type::{DateForm, ValueType};
+use super::value_type::{DateForm, Shape, ValueType};
 use crate::change::{Column, Table};
 use crate::events::json::write_text;
 use crate::events::loss::{Loss, Losses};
@@ -70,8 +70,10 @@ impl FieldWriter {
             null = json!(constant).to_string().into_bytes();
             unchanged.clone_from(&null);
         }
+        let field_name = settings.avro.field_names.apply(&column.name);
+        schema["field"] = field_name.as_ref().into();
         let mut label = Vec::new();
-        write_text(&column.name, &mut label);
+        write_text(&field_name, &mut label);
         label.push(b':');
         Some(Self {
             place,
@@ -84,6 +86,29 @@ impl FieldWriter {
             unchanged,
             schema,
         })
+    }
+
+    /// Whether the field is required, but null in place of a large value that has not changed.
+    pub(super) fn lacks_placeholder(&self) -> bool {
+        self.is_required && self.unchanged == b"null"
+    }
+
+    /// Whether it is usual that PostgreSQL stores values of its type outside of their rows.
+    pub(super) fn is_often_large(&self) -> bool {
+        matches!(
+            self.value_type,
+            ValueType::Array { .. }
+                | ValueType::Vector { .. }
+                | ValueType::Shape(Shape::Path | Shape::Polygon)
+                | ValueType::Geometry
+                | ValueType::Geography
+        )
+    }
+
+    pub(super) fn make_optional(&mut self) {
+        self.is_required = false;
+        self.null = b"null".to_vec();
+        self.schema["optional"] = true.into();
     }
 
     /// Returns what the field lacks of the value.
@@ -198,7 +223,6 @@ fn bytes_json(value_type: &ValueType, placeholder: &str) -> serde_json::Value {
 fn schema(value_type: &ValueType, column: &Column, default: Option<&[u8]>) -> serde_json::Value {
     let mut schema = value_type.schema();
     schema.insert("optional".to_owned(), (!column.is_required).into());
-    schema.insert("field".to_owned(), column.name.as_str().into());
     if let Some(default) = default.and_then(|default| serde_json::from_slice(default).ok()) {
         schema.insert("default".to_owned(), default);
     }

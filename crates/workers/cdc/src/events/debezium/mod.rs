@@ -4,6 +4,7 @@
 
 mod column;
 mod default_value;
+mod framing;
 mod message;
 mod schema;
 mod source;
@@ -17,14 +18,17 @@ use bytes::Bytes;
 use flotilla_cdc_config::{ConnectorSettings, Operation};
 use flotilla_postgres::pgoutput::OldRow;
 use flotilla_postgres::{Row, Value};
+use flotilla_transforms::AvroSchemas;
 use uuid::Uuid;
 
+pub(crate) use self::framing::AvroParts;
 pub(super) use self::message::{heartbeat_event, message_event};
 pub(super) use self::transaction::transaction_event;
 
 use self::column::FieldWriter;
+use self::framing::Framing;
 use self::source::SourceWriter;
-use super::json::{Separator, take, write_integer, write_unsigned};
+use super::json::{Separator, write_integer, write_unsigned};
 use super::loss::{Loss, Losses};
 use super::table_cache::{SelectedColumns, TableCache};
 use super::topic::renamed;
@@ -48,6 +52,7 @@ pub(super) struct Schemas {
 
 pub(super) struct DebeziumForm {
     schemas: Schemas,
+    avro: AvroParts,
     tables: TableCache<DebeziumTable>,
     /// Of all events of rows.
     headers: Vec<(String, Option<Bytes>)>,
@@ -59,16 +64,18 @@ struct DebeziumTable {
     topic: String,
     fields: Vec<FieldWriter>,
     key: Vec<FieldWriter>,
-    /// The bytes before and after the key, and the same for the value: their schemas.
-    key_frame: Frame,
-    value_frame: Frame,
+    key_framing: Framing,
+    value_framing: Framing,
     source: SourceWriter,
     /// The places of the columns that are `NOT NULL` today.
     required: Vec<usize>,
+    /// Those of them that are null in place of an unchanged value, if that is not allowed in a required field.
+    without_placeholder: Vec<usize>,
     /// The table before some of them became so.
     earlier: Option<Box<DebeziumTable>>,
 }
 
+/// The bytes before and after a payload in JSON: its schema.
 struct Frame {
     start: Vec<u8>,
     end: &'static [u8],
@@ -85,7 +92,7 @@ struct Part<'a> {
 }
 
 impl DebeziumForm {
-    pub(super) fn new(settings: &ConnectorSettings, schemas: Schemas) -> Self {
+    pub(super) fn new(settings: &ConnectorSettings, schemas: Schemas, avro: AvroParts) -> Self {
         let run = Uuid::new_v4().to_string();
         let headers = [
             ("connectorLogicalName", settings.topics.prefix.clone()),
@@ -97,6 +104,7 @@ impl DebeziumForm {
             headers.map(|(name, value)| (format!("{CONTEXT_HEADERS}{name}"), Some(value.into())));
         Self {
             schemas,
+            avro,
             tables: TableCache::default(),
             headers: headers.into(),
             buffer: Vec::new(),
@@ -110,13 +118,20 @@ impl DebeziumForm {
         losses: &mut Losses,
     ) -> Result<Vec<Event>, EventError> {
         let schemas = self.schemas;
+        let avro = self.avro;
         let table = self.tables.get(change.table, || {
-            DebeziumTable::new(settings, schemas, change.table, losses)
+            DebeziumTable::new(settings, schemas, avro, change.table, losses)
         });
         let table = table.at(change, |table| {
-            DebeziumTable::new(settings, schemas, table, losses)
+            DebeziumTable::new(settings, schemas, avro, table, losses)
         });
         let fail = |error| failed(change.table, error);
+        let not_converted = |converter, error| {
+            EventError(format!(
+                "table {}: {converter}: {error}",
+                change.table.full_name()
+            ))
+        };
         let (old, copied) = match change.kind {
             ChangeKind::Read { place, .. } => (None, Some(place)),
             ChangeKind::Update { old, .. } => (old, None),
@@ -130,8 +145,7 @@ impl DebeziumForm {
                 continue;
             }
             let out = &mut self.buffer;
-            out.clear();
-            out.extend_from_slice(&table.value_frame.start);
+            table.value_framing.begin(out);
             out.extend_from_slice(b"{\"before\":");
             let mut altered = Vec::new();
             table
@@ -145,21 +159,29 @@ impl DebeziumForm {
             let has_transaction = settings.has_transaction_events && copied.is_none();
             write_transaction(&origin, has_transaction, out);
             write_end(part.operation, &origin, out);
-            out.extend_from_slice(table.value_frame.end);
+            let value = table.value_framing.finish(out);
+            let key = part
+                .key
+                .map(|key| table.key_framing.around(&key))
+                .transpose();
 
             let header = part
                 .header
                 .map(|(name, key)| (name.to_owned(), Some(key.into())));
             let mut event = Event {
                 topic: table.topic.clone(),
-                key: part.key.map(|key| table.key_frame.around(&key)),
-                value: Some(take(out)),
+                key: key.map_err(|error| not_converted("key.converter", error))?,
+                value: Some(value.map_err(|error| not_converted("value.converter", error))?),
                 headers: header
                     .into_iter()
                     .chain(self.headers.iter().cloned())
                     .collect(),
                 timestamp_ms: None,
                 partition: None,
+                avro: AvroSchemas {
+                    key: table.key_framing.avro_schema(),
+                    value: table.value_framing.avro_schema(),
+                },
             };
             // A row whose key is unknown must not remove the records of another one.
             let is_gone = part.operation == Operation::Delete
@@ -182,6 +204,7 @@ impl DebeziumTable {
     fn new(
         settings: &ConnectorSettings,
         schemas: Schemas,
+        avro: AvroParts,
         table: &Table,
         losses: &mut Losses,
     ) -> Self {
@@ -192,7 +215,19 @@ impl DebeziumTable {
                 .filter_map(|place| FieldWriter::new(settings, table, *place, is_key, losses));
             fields.collect()
         };
-        let (key, fields) = (fields(&selected.key, true), fields(&selected.values, false));
+        let (key, mut fields) = (fields(&selected.key, true), fields(&selected.values, false));
+        let mut without_placeholder = Vec::new();
+        for field in &mut fields {
+            let is_key = selected.key.contains(&field.place);
+            if !avro.has_strict_values || is_key || !field.lacks_placeholder() {
+                continue;
+            }
+            if field.is_often_large() {
+                field.make_optional();
+            } else {
+                without_placeholder.push(field.place);
+            }
+        }
         let schemas_of = |fields: &[FieldWriter]| {
             fields
                 .iter()
@@ -213,12 +248,19 @@ impl DebeziumTable {
         required.dedup();
         Self {
             required,
+            without_placeholder,
             earlier: None,
             topic: renamed(&settings.topics.renaming, &name),
             fields,
             key,
-            key_frame: Frame::of_key(key_schema.as_ref(), settings),
-            value_frame: Frame::new(value_schema.as_ref()),
+            key_framing: match (&key_schema, avro.key) {
+                (Some(schema), Some(options)) => Framing::avro(schema, options),
+                _ => Framing::Json(Frame::of_key(key_schema.as_ref(), settings)),
+            },
+            value_framing: match (&value_schema, avro.value) {
+                (Some(schema), Some(options)) => Framing::avro(schema, options),
+                _ => Framing::Json(Frame::new(value_schema.as_ref())),
+            },
             source: SourceWriter::new(settings, &table.schema, &table.name),
         }
     }
@@ -227,10 +269,14 @@ impl DebeziumTable {
     /// is newer. Such a column was optional, and its default is unknown.
     fn at(&mut self, change: &Change<'_>, new: impl FnOnce(&Table) -> Self) -> &Self {
         let rows = complete_rows(change.kind);
+        let is_unchanged = |place: usize| match change.kind {
+            ChangeKind::Update { old, new } => *latest_value(place, new, old) == Value::Unchanged,
+            _ => false,
+        };
         let has_null = |place: &usize| {
-            rows.iter()
-                .flatten()
-                .any(|row| matches!(value_at(*place, row), Value::Null))
+            let mut rows = rows.iter().flatten();
+            rows.any(|row| matches!(value_at(*place, row), Value::Null))
+                || (is_unchanged(*place) && self.without_placeholder.contains(place))
         };
         if !self.required.iter().any(has_null) {
             return self;

@@ -44,11 +44,20 @@ impl FormerKeys {
     ) -> Option<Vec<Event>> {
         let names = names(key);
         if !self.renderers.contains_key(&names) && self.renderers.len() < FORMS_MAX {
-            let renderer = present.for_table(with_key(present.table(), key)?);
+            let renderer = present.for_table(with_key(present, key)?);
             self.renderers.insert(names.clone(), renderer);
         }
         let renderer = self.renderers.get_mut(&names)?;
         let mut events = renderer.delete(reader, key, origin)?;
+        // The schema of a value with a column that the table has lost must not become a version of the subject.
+        if renderer.table().columns.len() > present.table().columns.len()
+            && let Some(first) = events
+                .first_mut()
+                .filter(|first| first.avro.value.is_some())
+        {
+            first.value = None;
+            events.truncate(1);
+        }
         let whole = match self.frames.get(&names).filter(|frame| !frame.is_empty()) {
             Some(frame) => [frame, key, b"}"].concat(),
             None => key.to_vec(),
@@ -74,13 +83,14 @@ fn names(key: &[u8]) -> Vec<String> {
 }
 
 /// The table with the columns of this key as its key.
-fn with_key(table: &Table, key: &[u8]) -> Option<Table> {
+fn with_key(present: &Renderer, key: &[u8]) -> Option<Table> {
+    let table = present.table();
     let mut former = Table {
         key: Vec::new(),
         ..table.clone()
     };
     for (name, value) in fields(key) {
-        let place = former.columns.iter().position(|known| known.name == name);
+        let place = (0..table.columns.len()).find(|place| present.field_name(*place) == name);
         former.key.push(place.unwrap_or(former.columns.len()));
         if place.is_none() {
             former.columns.push(lost_column(name, value)?);

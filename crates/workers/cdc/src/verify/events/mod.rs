@@ -1,11 +1,13 @@
 //! Reads rows out of events, and makes the events of repairs.
 
+mod avro;
 mod fields;
 mod former_keys;
 mod json;
 mod reader;
 mod renderer;
 
+pub(super) use self::avro::RecordDecoder;
 pub(super) use self::fields::{ABSENT, Fields, NULL, UNCHANGED, checksums};
 pub(super) use self::former_keys::FormerKeys;
 pub(super) use self::json::payload;

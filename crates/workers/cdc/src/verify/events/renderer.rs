@@ -3,6 +3,8 @@
 //! Placeholders of large values and the marks of deletes depend on many properties. They are taken from the events of made-up
 //! changes, so that they cannot differ from what the capture writes.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use flotilla_cdc_config::{ConnectorSettings, EventFormat, Operation};
 use flotilla_json::unquoted;
@@ -53,6 +55,14 @@ impl Renderer {
 
     pub(super) fn table(&self) -> &Table {
         &self.table
+    }
+
+    /// The name that events have for a column.
+    pub(super) fn field_name(&self, place: usize) -> Cow<'_, str> {
+        self.settings
+            .avro
+            .field_names
+            .apply(&self.table.columns[place].name)
     }
 
     /// For another definition of the table, whose key replaces a configured one.
@@ -221,7 +231,7 @@ impl Renderer {
             } else {
                 content
             };
-            let name = written(&self.table.columns[*place].name);
+            let name = written(&self.field_name(*place));
             if let Some(old) = member(row, &name) {
                 value = replaced(&value, old, self.value_in(key, *place)?);
             } else if !has_envelope && row != b"null" {
@@ -238,7 +248,7 @@ impl Renderer {
                 members(key).next().map(|(_, value)| value)
             }
             [_] if !self.has_named_keys => Some(key),
-            _ => member(key, &written(&self.table.columns[place].name)),
+            _ => member(key, &written(&self.field_name(place))),
         }
     }
 
@@ -256,14 +266,16 @@ impl Renderer {
         self.events(ChangeKind::Delete { old: &old }, origin)
     }
 
-    /// Empty if the change cannot be written.
+    /// With JSON in place of Avro. Empty if the change cannot be written.
     fn events(&mut self, kind: ChangeKind<'_>, origin: Origin) -> Vec<Event> {
         let change = Change {
             table: &self.table,
             kind,
             origin,
         };
-        self.pipeline.table_events(&change).unwrap_or_default()
+        let events = self.pipeline.table_events(&change).unwrap_or_default();
+        let decoded: Option<Vec<_>> = events.into_iter().map(Event::into_decoded).collect();
+        decoded.unwrap_or_default()
     }
 }
 
