@@ -59,6 +59,8 @@ pub enum Command {
     ///
     /// Debezium needs Java 17 and Maven. Without them, it is left out.
     Capture(CaptureArgs),
+    /// Throughput of change capture as Avro, compared with JSON
+    CaptureAvro(CaptureArgs),
     /// Copy of a large table by change capture, while the node that copies is killed
     CaptureCopy(CaptureCopyArgs),
     /// Log that PostgreSQL keeps for a captured database without changes, beside a busy one

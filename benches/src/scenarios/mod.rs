@@ -48,6 +48,7 @@ pub async fn run(context: &Context, command: &Command) -> Result<Report> {
         Command::Compaction(args) => compaction::run(context, args).await,
         Command::Push(args) => push::run(context, args).await,
         Command::Capture(args) => capture::run(context, args).await,
+        Command::CaptureAvro(args) => capture::run_avro(context, args).await,
         Command::CaptureCopy(args) => capture::run_copy(context, args).await,
         Command::CaptureComparison(args) => capture::run_comparison(context, args).await,
         Command::CaptureIdle(args) => capture::run_idle(context, args).await,

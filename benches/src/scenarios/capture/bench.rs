@@ -43,6 +43,16 @@ impl Bench {
         tables: &[String],
         copy: &str,
     ) -> Result<Vec<TopicName>> {
+        self.connect_with(name, tables, &[("snapshot.mode", copy)])
+            .await
+    }
+
+    pub(super) async fn connect_with(
+        &self,
+        name: &WorkName,
+        tables: &[String],
+        more: &[(&str, &str)],
+    ) -> Result<Vec<TopicName>> {
         let mut topics = Vec::new();
         for table in tables {
             let topic = TopicName::parse(table)?;
@@ -53,13 +63,14 @@ impl Bench {
         let properties = [
             ("database.url", self.postgres.url()),
             ("table.include.list", selected(tables)),
-            ("snapshot.mode", copy.to_owned()),
             ("topic.name.template", "${table}".to_owned()),
         ];
+        let more = more.iter().map(|(key, value)| (*key, (*value).to_owned()));
+        let properties = properties.into_iter().chain(more);
         let properties = properties.map(|(key, value)| (key.to_owned(), value));
         let admin = self.client.admin();
         admin
-            .create_connector(name, properties.into(), false)
+            .create_connector(name, properties.collect(), false)
             .await?;
         Ok(topics)
     }

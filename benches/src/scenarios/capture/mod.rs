@@ -3,6 +3,7 @@
 //! It is compared with `pg_recvlogical`, which receives the same changes and discards them, and with Debezium, whose events
 //! are counted and dropped.
 
+mod avro;
 mod bench;
 mod comparison;
 mod copy;
@@ -13,6 +14,7 @@ mod latency;
 mod throughput;
 
 use anyhow::Result;
+pub(super) use avro::run as run_avro;
 pub(super) use comparison::run as run_comparison;
 pub(super) use copy_with_kills::run as run_copy;
 use flotilla_harness::phase::phase;

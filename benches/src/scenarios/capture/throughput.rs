@@ -15,7 +15,7 @@ use crate::process::Process;
 
 pub(super) const TABLES: usize = 5;
 /// Rows of about 200 bytes, written by transactions of 10 rows.
-const ROWS_PER_TRANSACTION: usize = 10;
+pub(super) const ROWS_PER_TRANSACTION: usize = 10;
 /// The slot of `pg_recvlogical`.
 const OTHER_SLOT: &str = "bench";
 
@@ -148,7 +148,7 @@ impl Bench {
 }
 
 /// Inserts as many rows into each table.
-fn load(tables: &[String], transactions: usize) -> String {
+pub(super) fn load(tables: &[String], transactions: usize) -> String {
     let inserts = tables.iter().enumerate().map(|(index, table)| {
         let last = ROWS_PER_TRANSACTION / TABLES;
         format!(
