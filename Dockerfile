@@ -34,8 +34,8 @@ USER 7400
 WORKDIR /var/lib/flotilla
 VOLUME /var/lib/flotilla
 
-# gRPC, peers, HTTP, text, Kafka Connect's REST interface if `listen.connect` is set, and Kafka's protocol.
-EXPOSE 7400 7401 7402 7403 8083 9092
+# gRPC, peers, HTTP, text, the schema registry, Kafka Connect's REST interface if `listen.connect` is set, and Kafka's protocol.
+EXPOSE 7400 7401 7402 7403 8081 8083 9092
 
 # Unlike a request to /readyz, this works with any address, with TLS, and if clients need certificates.
 ENV FLOTILLA_NODE_READY_FILE=/dev/shm/flotilla-ready

@@ -3,9 +3,9 @@
 #   docker-compose --file cluster/docker-compose.yml up --detach
 #
 # Clients on this machine connect to 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420. These are also the advertised
-# addresses of the nodes. Kafka Connect's REST interface is at http://127.0.0.1:8083. For a second cluster, set the
-# environment variable PORT_PREFIX. With PORT_PREFIX=75, the ports are 7500, 7510 and 7520, and 7583 for Kafka Connect's
-# REST interface.
+# addresses of the nodes. The schema registry is at http://127.0.0.1:8081, and Kafka Connect's REST interface at
+# http://127.0.0.1:8083. For a second cluster, set the environment variable PORT_PREFIX. With PORT_PREFIX=75, the ports are
+# 7500, 7510 and 7520, and 7581 and 7583 for these two.
 #
 # Kafka's clients connect to 127.0.0.1:29092 (7592 with PORT_PREFIX=75), or from other containers to node1:9092.
 #
@@ -29,6 +29,7 @@ x-environment: &environment
   FLOTILLA_NODE_DATA_DIR: /var/lib/flotilla/data
   FLOTILLA_LISTEN_HOST: 0.0.0.0
   FLOTILLA_LISTEN_CONNECT: 8083
+  FLOTILLA_LISTEN_REGISTRY: 8081
   FLOTILLA_LISTEN_KAFKA: 9092
   FLOTILLA_LISTEN_KAFKA_EXTERNAL: 29092
   FLOTILLA_OUTBOUND_ALLOWED_NETWORKS: ${ALLOWED_NETWORKS:-10.0.0.0/8,172.16.0.0/12,192.168.0.0/16}
@@ -47,7 +48,7 @@ services:
       FLOTILLA_ADVERTISE_CLIENT: 127.0.0.1:${PORT_PREFIX:-74}00
       FLOTILLA_ADVERTISE_KAFKA: node1:9092
       FLOTILLA_ADVERTISE_KAFKA_EXTERNAL: 127.0.0.1:${PORT_PREFIX:-290}92
-    ports: ["127.0.0.1:${PORT_PREFIX:-74}00:7400", "127.0.0.1:${PORT_PREFIX:-74}02:7402", "127.0.0.1:${PORT_PREFIX:-74}03:7403", "127.0.0.1:${PORT_PREFIX:-290}92:29092", "127.0.0.1:${PORT_PREFIX:-80}83:8083"]
+    ports: ["127.0.0.1:${PORT_PREFIX:-74}00:7400", "127.0.0.1:${PORT_PREFIX:-74}02:7402", "127.0.0.1:${PORT_PREFIX:-74}03:7403", "127.0.0.1:${PORT_PREFIX:-290}92:29092", "127.0.0.1:${PORT_PREFIX:-80}81:8081", "127.0.0.1:${PORT_PREFIX:-80}83:8083"]
     volumes: ["node1:/var/lib/flotilla", "keys:/etc/flotilla"]
   node2:
     <<: *node

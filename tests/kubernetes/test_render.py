@@ -117,8 +117,11 @@ class Releases(unittest.TestCase):
                 chart = shutil.copytree(CHART, Path(directory, "flotilla"), symlinks=True)
                 shutil.copy(release / "defaults.yaml", chart / "values.yaml")
                 self.check(release, chart)
-                self.assertEqual(render("", chart), render())
-                self.assertEqual(render(TEAM, chart), render(TEAM))
+                # Such an upgrade opens no new port.
+                for values in "", TEAM:
+                    closed = yaml.safe_load(values) or {}
+                    closed.setdefault("kafka", {})["registry"] = False
+                    self.assertEqual(render(values, chart), render(json.dumps(closed)))
 
 
 class Files(unittest.TestCase):
@@ -231,6 +234,10 @@ class Objects(unittest.TestCase):
         }
         self.assertEqual(missing(expected, render(TEAM)["Service/broker"]), [])
         self.assertNotIn("type", render(TEAM)["Service/broker-nodes"]["spec"])
+
+    def test_schema_registry_is_on_by_default(self):
+        self.assertEqual(node_config(render())["listen"]["registry"], "0.0.0.0:8081")
+        self.assertIn({"name": "registry", "port": 8081}, render()["Service/flotilla"]["spec"]["ports"])
 
     def test_nodes_have_consecutive_node_ports_for_kafka(self):
         objects = render("kafka: {external: {enabled: true, type: NodePort, host: kafka.example.com}}")
@@ -363,7 +370,7 @@ class Errors(unittest.TestCase):
             (TEAM.replace("example.com/rack", "topology.kubernetes.io/zone").replace("ScheduleAnyway", "DoNotSchedule"), "already spreads"),
             ("service: {sourceRanges: [192.0.2.0/24]}", "needs the type LoadBalancer"),
             ("service: {nodePorts: {http: 30402}}", "needs the type NodePort"),
-            ("service: {type: NodePort, nodePorts: {connect: 30083}}", "the ports are grpc, http, kafka, text"),
+            ("service: {type: NodePort, nodePorts: {connect: 30083}}", "the ports are grpc, http, kafka, registry, text"),
             ("service: {ipFamilies: [IPv6, IPv4]}", "set service.ipFamilyPolicy"),
             ("ingress: {enabled: true}", "ingress.hosts is empty"),
             ("networkPolicy: false\nnetworkRules: {egress: [{}]}", "networkRules has no effect"),

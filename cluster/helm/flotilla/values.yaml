@@ -86,6 +86,8 @@ kafka:
   enabled: true
   # Port 8083, with Kafka Connect's REST interface.
   connect: false
+  # Port 8081, with the REST interface of the schema registry.
+  registry: true
   # One Service for each node, for clients outside.
   external:
     enabled: false

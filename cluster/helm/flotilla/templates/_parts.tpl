@@ -232,4 +232,7 @@ kafka: 9092
 {{- if .Values.kafka.connect }}
 connect: 8083
 {{- end }}
+{{- if .Values.kafka.registry }}
+registry: 8081
+{{- end }}
 {{- end }}

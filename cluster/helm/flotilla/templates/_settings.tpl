@@ -49,6 +49,9 @@
 {{- if .Values.kafka.connect }}
 {{- $_ := set $all "listen.connect" "8083" }}
 {{- end }}
+{{- if .Values.kafka.registry }}
+{{- $_ := set $all "listen.registry" "8081" }}
+{{- end }}
 {{- if .Values.monitoring.keySecretName }}
 {{- $_ := set $all "http.metrics_key_file" "/etc/flotilla/metrics/key" }}
 {{- end }}

@@ -16,6 +16,9 @@
 {{- if hasKey $given "listen.connect" }}
 {{- fail "set kafka.connect instead of listen.connect, so that clients can reach the port" }}
 {{- end }}
+{{- if hasKey $given "listen.registry" }}
+{{- fail "set kafka.registry instead of listen.registry, so that clients can reach the port" }}
+{{- end }}
 {{- $known := .Files.Get "files/generated/settings.txt" | trim | splitList "\n" }}
 {{- $derived := include "flotilla.derivedSettings" . | fromJson }}
 {{- range $key, $_ := $given }}
