@@ -63,6 +63,7 @@ CHAOS = FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(NODE_DIRECTORY)/chaos
 # History, report and log of the last run.
 CHAOS_OUT := $(CACHE)/chaos
 
+AVRO_CLASSES := $(CACHE)/avro
 CONNECT_CLASSES := $(CACHE)/transformations
 
 CARGO_DENY_VERSION := 0.20.2
@@ -343,6 +344,22 @@ test-go: dev ## Test all Go modules with real nodes, and install them from a loc
 .PHONY: test-kafka
 test-kafka: dev ## Write and read with Kafka's clients for Java, Go, Node.js and Python while a node is killed (needs Go 1.21 or newer)
 	@tests/kafka/run $(BINARY)
+
+.PHONY: test-avro
+test-avro: ## Compare verdicts, texts and bytes with Java's Avro on 10,000 generated pairs of schemas (PAIRS=; needs Java and Maven)
+	@mvn --quiet --batch-mode --file tests/avro/pom.xml dependency:copy-dependencies -DoutputDirectory=$(AVRO_CLASSES)
+	@javac -encoding UTF-8 -classpath '$(AVRO_CLASSES)/*' -d $(AVRO_CLASSES) tests/avro/*.java
+	@AVRO_CLASSPATH='$(AVRO_CLASSES):$(AVRO_CLASSES)/*' AVRO_PAIRS=$(or $(PAIRS),10000) \
+		cargo test --locked --package flotilla-avro -- --ignored --nocapture
+
+.PHONY: test-registry
+test-registry: dev ## Use the schema registry with its clients and serializers for Go, Java, Node.js and Python (needs Go 1.21 or newer)
+	@tests/registry/run $(BINARY)
+
+.PHONY: test-avro-capture
+test-avro-capture: dev ## Capture a table as Avro through an ALTER TABLE and a killed node, for Confluent's deserializer and a filtered subscription
+	@.ci/deps postgresql python3
+	@tests/avro_capture/run $(BINARY)
 
 APPLICATION = .ci/languages && tests/applications/run $(@:test-%=%) $(NODE_DIRECTORY)/flotilla $(APPLICATION_ARGS)
 .PHONY: test-streams

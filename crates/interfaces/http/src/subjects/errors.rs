@@ -129,7 +129,7 @@ impl RegistryError {
                 format!("Subject '{subject}' Version {version} {NOT_SOFT}")
             }
             Some(Number::Incompatible) => format!(
-                "Schema being registered is incompatible with an earlier schema for subject \"{subject}\", details: {}",
+                "Schema being registered is incompatible with an earlier schema: {}",
                 error.problem.detail()
             ),
             _ => return error,

@@ -15,6 +15,7 @@ use super::bodies::{SchemaBody, VersionBody};
 use super::errors::{Number, RegistryError, required};
 use super::parameters::{Deleted, Parameters};
 use crate::extract::{Caller, InPath};
+use crate::problem::{Problem, ProblemCode};
 use crate::state::HttpState;
 
 /// Maximum size of the schemas in one response of `GET /schemas`, in bytes. Many versions can have the same large schema.
@@ -227,11 +228,15 @@ fn request_for_guid(text: &str) -> Result<GetRegisteredSchemaRequest, RegistryEr
     })
 }
 
-/// No schema has an invalid id.
+/// No schema has an id below 1, and no path has another word.
 fn schema_id(text: &str) -> Result<u32, RegistryError> {
     match text.parse::<i32>() {
         Ok(id @ 1..) => Ok(id.unsigned_abs()),
-        _ => Err(not_found(text)),
+        Ok(_) => Err(not_found(text)),
+        Err(_) => {
+            let detail = format!("{text:?} is not the id of a schema: use an integer");
+            Err(Problem::new(ProblemCode::RouteNotFound, detail).into())
+        }
     }
 }
 
