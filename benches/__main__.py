@@ -14,7 +14,7 @@ from .comparison.options import Options
 from .comparison.processes import RunError, run
 from .comparison.session import SYSTEMS, Session
 from .readings import Origin, Results, Series
-from .rows import JOBS, PUSH, QUEUES, QUICK_ROWS, ROWS, Row
+from .rows import JOBS, PUSH, QUEUES, QUICK_ROWS, ROWS, SCHEMAS, Row
 
 PROGRAM = "python3 -m benches"
 USAGE = """%(prog)s [ROW...] [OPTION...] [-- OPTION OF THE LOAD DRIVER...]
@@ -110,6 +110,7 @@ def parse_measurement(words: list[str]) -> argparse.Namespace:
     add("--baseline", type=Path, help="another binary to compare with, built with the same profile")
     add("--baseline-name", help="its name in the tables (default: the name of its directory)")
     add("--build-binary", type=Path, default=BUILD_BINARY, help="the binary of `make build`, for the group build (default: %(default)s)")
+    add("--karapace", type=Path, help="the program `karapace` of an installation, as the peer in the group schemas (default: none)")
     add("--driver", type=Path, help="the load driver flotilla-benches (default: it is built if a row needs it)")
     add("--systems", help=f"with commas (default: all): {', '.join(SYSTEMS)}")
     add("--quick", action="store_true", help="short runs, by default of the main rows with Flotilla and Kafka; never published")
@@ -167,6 +168,8 @@ def with_programs(options: Options, rows: list[Row], profile: str) -> Options:
         tools.floor()
     if any(row.section in (QUEUES, JOBS, PUSH) for row in rows):
         tools.queues()
+    if any(row.section == SCHEMAS for row in rows):
+        tools.schema_reads()
     if any(row.name == "single" for row in rows):
         tools.python()
     if "build" in columns and not (options.build and options.build.exists() and options.build != options.binary):
@@ -185,7 +188,7 @@ def options_of(arguments: argparse.Namespace) -> Options:
     sizes: dict[str, Any] = (QUICK_SIZES if arguments.quick else {}) | given
     return Options(arguments.binary.resolve(strict=True), baseline, name, build=arguments.build_binary.resolve(),
                    driver=arguments.driver and arguments.driver.resolve(strict=True), driver_options=arguments.driver_options,
-                   is_quick=arguments.quick, **sizes)
+                   karapace=arguments.karapace and arguments.karapace.resolve(strict=True), is_quick=arguments.quick, **sizes)
 
 
 def selected_rows(arguments: argparse.Namespace) -> list[Row]:
@@ -198,6 +201,10 @@ def selected_rows(arguments: argparse.Namespace) -> list[Row]:
         if arguments.systems and "baseline" in systems:
             sys.exit("the system baseline needs --baseline")
         systems.discard("baseline")
+    if not arguments.karapace:
+        if arguments.systems and "karapace" in systems:
+            sys.exit("the system karapace needs --karapace")
+        systems.discard("karapace")
     rows = [dataclasses.replace(row, columns=tuple(column for column in row.columns if column in systems or column not in SYSTEMS))
             for row in ROWS if names & {row.name, row.group}]
     if not any(row.columns for row in rows):

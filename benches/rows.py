@@ -5,7 +5,7 @@ from functools import partial
 
 from . import driver
 from .archive import large, produce, quiet
-from .comparison import jobs, large_loads, loads, queues, topics
+from .comparison import jobs, large_loads, loads, queues, schemas, topics
 from .comparison.session import Session
 
 # A figure of all runs together.
@@ -22,6 +22,8 @@ FIGURES = {
     "paused_p50": "after a pause of 0.4 s, p50, ms",
     "cpu": "CPU per record, µs",
     "memory": "memory of a node, MB",
+    "reads": "reads/s",
+    "read_cpu": "CPU per read, µs",
     "transactions": "transactions/s",
     "commit_p50": "time to commit, p50, ms",
     "commit_p99": "time to commit, p99, ms",
@@ -89,13 +91,14 @@ OWN_CLIENTS = "Own clients, one partition or stream"
 QUEUES = "Queues, one partition or stream"
 JOBS = "Queues under faults"
 PUSH = "Push delivery"
+SCHEMAS = "Schema registry"
 LARGE = "Large data and many partitions"
 SCALING = "Ten times the load"
 THREADS = "Busiest threads"
 ARCHIVE = "Archive"
 DRIVEN = "Availability, storage and features"
 BUILDS = "The binary of `make build`"
-SECTIONS = (KAFKA_CLIENTS, OWN_CLIENTS, QUEUES, JOBS, PUSH, LARGE, SCALING, THREADS, ARCHIVE, DRIVEN, BUILDS)
+SECTIONS = (KAFKA_CLIENTS, OWN_CLIENTS, QUEUES, JOBS, PUSH, SCHEMAS, LARGE, SCALING, THREADS, ARCHIVE, DRIVEN, BUILDS)
 
 
 @dataclass(frozen=True)
@@ -183,6 +186,8 @@ ROWS = (
         group="jobs"),
     Row("push-rate", PUSH, "Push {push_records:,} records of 1 KiB to one endpoint", queues.push_rate, ("flotilla", "baseline"),
         THROUGHPUT, "features"),
+    Row("schema-reads", SCHEMAS, "Read schemas by id from one node, on 16 connections", schemas.reads_by_id, ("flotilla", "karapace"),
+        ("reads", "read_cpu", "memory"), "schemas"),
     Row("cold-replay", LARGE, "Replay of {cold_megabytes:,} MB from a cold page cache", large_loads.cold_replay, ("flotilla",),
         ("cold", "fio", "to_fio", "from_disk", "cpu", "cold_beside", "quiet_p99", "beside_p99"), "large"),
     Row("large-start", LARGE, "Start of a node with {start_megabytes:,} MB", large_loads.large_start, ("flotilla",), group="large"),
@@ -210,6 +215,7 @@ ROWS = (
     driven("registry", "Expiry of a lease in the service registry", "features"),
     driven("monitoring", "Cost of monitoring", "features"),
     driven("capture", "Change capture, beside `pg_recvlogical` and Debezium", "postgres"),
+    driven("capture-avro", "Change capture as Avro, beside JSON", "postgres"),
     driven("capture-copy", "Initial copy while its node is killed", "postgres"),
     driven("capture-comparison", "Load of an automatic comparison on PostgreSQL", "postgres"),
     driven("capture-idle", "Log that PostgreSQL keeps for an idle database", "postgres"),

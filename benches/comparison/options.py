@@ -11,6 +11,8 @@ class Options:
     baseline_name: str = ""
     # The binary of `make build`.
     build: Path | None = None
+    # The program of Karapace's schema registry.
+    karapace: Path | None = None
     driver: Path | None = None
     driver_options: Sequence[str] = ()
     is_quick: bool = False

@@ -20,7 +20,7 @@ from .nats import Nats
 from .options import Options
 from .processes import RunError
 
-SYSTEMS = ("flotilla", "kafka", "kafka-flush", "nats", "baseline", "build", "no-sync", "floor")
+SYSTEMS = ("flotilla", "kafka", "kafka-flush", "nats", "karapace", "baseline", "build", "no-sync", "floor")
 QUIET_CORES = 0.3
 QUIET_SAMPLE_SECONDS = 0.2
 QUIET_SAMPLES_MAX = 8
@@ -83,7 +83,7 @@ class Session:
     def label(self, column: str) -> str:
         labels = {"flotilla": "Flotilla", "kafka": Kafka.label, "kafka-flush": "Kafka, flush.messages=1", "nats": Nats.label,
                   "baseline": f"Flotilla {self.options.baseline_name}", "no-sync": "Flotilla without fsync",
-                  "build": "Flotilla of `make build`", "floor": "Floor"}
+                  "build": "Flotilla of `make build`", "floor": "Floor", "karapace": "Karapace"}
         return labels.get(column, column)
 
     def keep_only(self, systems: Collection[str]) -> None:

@@ -74,6 +74,14 @@ def queues() -> Path:
 
 
 @functools.cache
+def schema_reads() -> Path:
+    program, source = CACHE / "schema-reads/load", BENCHES / "schemas"
+    make(program.with_name("compiled"), sorted(source.iterdir()), lambda: build(
+        "go", "-C", source, "build", "-buildvcs=false", "-o", program, "."))
+    return program
+
+
+@functools.cache
 def floor() -> Path:
     program, source = CACHE / "floor/floor", BENCHES / "floor/floor.c"
     make(program.with_name("compiled"), [source], lambda: build("cc", "-O2", "-Wall", "-Wextra", "-o", program, source))

@@ -1,0 +1,3 @@
+module flotilla.example/benches/schemas
+
+go 1.21
