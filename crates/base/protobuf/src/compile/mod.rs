@@ -1,0 +1,169 @@
+//! From the text or the descriptor of a schema to resolved descriptors.
+//!
+//! An import is one of the references or a built-in file. Nothing here opens a file.
+
+mod built_in;
+mod declarations;
+mod imports;
+mod scan;
+mod source;
+
+use std::collections::{BTreeSet, HashMap};
+
+use prost_reflect::{DescriptorError, DescriptorPool, FileDescriptor};
+
+use self::declarations::{Declarations, check_limit};
+use self::imports::with_imports;
+pub(crate) use self::imports::{Import, ImportKind};
+use self::source::Source;
+use crate::error::{ParseError, Position};
+use crate::limits::{
+    PROTOBUF_IMPORT_DEPTH_MAX, PROTOBUF_IMPORTED_BYTES_MAX, PROTOBUF_IMPORTS_MAX,
+    PROTOBUF_NAME_BYTES_MAX,
+};
+
+/// The name of the schema itself among its imports.
+const OWN_NAME: &str = "<schema>";
+/// The name that Confluent's registry gives to the descriptor of a schema.
+const SERIALIZED_NAME: &str = "default";
+
+/// A file whose names and options are resolved.
+pub(crate) struct Compiled {
+    pub(crate) file: FileDescriptor,
+    /// As they are written. `file` has other imports: see `Compiler::add`.
+    pub(crate) imports: Vec<Import>,
+}
+
+impl Compiled {
+    pub(crate) fn new(text: &str, references: &[(&str, &str)]) -> Result<Self, ParseError> {
+        let mut compiler = Compiler {
+            references,
+            pool: built_in::base_pool(),
+            declarations: Declarations::default(),
+            exports: HashMap::from([(built_in::DESCRIPTOR.to_owned(), BTreeSet::new())]),
+            open_files: Vec::new(),
+            total_bytes: text.len(),
+        };
+        let source = Source::read(text, &mut compiler.declarations)?;
+        compiler.add(OWN_NAME, &source)?;
+        let file = compiler.pool.get_file_by_name(OWN_NAME);
+        Ok(Self {
+            file: file.expect("the file has been added"),
+            imports: source.imports,
+        })
+    }
+
+    /// The encoded `FileDescriptorProto`.
+    pub(crate) fn serialize(&self) -> Result<Vec<u8>, ParseError> {
+        with_imports(&self.file.encode_to_vec(), SERIALIZED_NAME, &self.imports)
+    }
+
+    /// The file whose messages the message indexes count. A file that consists of one public import stands for
+    /// the imported file.
+    pub(crate) fn indexed_file(&self) -> FileDescriptor {
+        let has_types = self.file.messages().len() + self.file.enums().len() > 0;
+        let imported = match self.imports.as_slice() {
+            [import] if import.kind == ImportKind::Public && !has_types => {
+                self.file.parent_pool().get_file_by_name(&import.name)
+            }
+            _ => None,
+        };
+        imported.unwrap_or_else(|| self.file.clone())
+    }
+}
+
+struct Compiler<'a> {
+    references: &'a [(&'a str, &'a str)],
+    pool: DescriptorPool,
+    declarations: Declarations,
+    /// For each file in the pool, the files that it passes on through any number of public imports.
+    exports: HashMap<String, BTreeSet<String>>,
+    open_files: Vec<String>,
+    total_bytes: usize,
+}
+
+impl Compiler<'_> {
+    /// The pool gets every visible file as a plain import. Its own search misses chains of public imports, and
+    /// takes exponential time if they meet again.
+    fn add(&mut self, name: &str, source: &Source) -> Result<(), ParseError> {
+        let mut visible = BTreeSet::new();
+        let mut exports = BTreeSet::new();
+        self.open_files.push(name.to_owned());
+        for import in &source.imports {
+            self.import(&import.name)?;
+            let passed_on = self.exports.get(&import.name).into_iter().flatten();
+            let files = passed_on.chain([&import.name]).cloned();
+            if import.kind == ImportKind::Public {
+                exports.extend(files.clone());
+            }
+            visible.extend(files);
+        }
+        self.open_files.pop();
+        self.exports.insert(name.to_owned(), exports);
+
+        let kind = ImportKind::Plain;
+        let imports: Vec<_> = visible
+            .into_iter()
+            .map(|name| Import { kind, name })
+            .collect();
+        let mut encoded = with_imports(&source.encoded, name, &imports)?;
+        // Positions slow down the resolver, so they are only added to locate an error.
+        let Err(error) = self.pool.decode_file_descriptor_proto(encoded.as_slice()) else {
+            return Ok(());
+        };
+        encoded.extend(&source.positions);
+        let located = self.pool.decode_file_descriptor_proto(encoded.as_slice());
+        Err(invalid(&located.err().unwrap_or(error)))
+    }
+
+    fn import(&mut self, name: &str) -> Result<(), ParseError> {
+        if self.exports.contains_key(name) {
+            return Ok(());
+        }
+        if self.open_files.iter().any(|open| open == name) {
+            let name = name.to_owned();
+            return Err(ParseError::CircularImport { name });
+        }
+        let depth = self.open_files.len();
+        check_limit(depth, PROTOBUF_IMPORT_DEPTH_MAX, "levels of imports")?;
+        check_limit(self.exports.len(), PROTOBUF_IMPORTS_MAX, "imported files")?;
+        check_limit(
+            name.len(),
+            PROTOBUF_NAME_BYTES_MAX,
+            "bytes in the name of an import",
+        )?;
+        let reference = self.references.iter().find(|(path, _)| *path == name);
+        let source = if let Some((_, text)) = reference {
+            self.total_bytes += text.len();
+            let unit = "bytes together with its imports";
+            check_limit(self.total_bytes, PROTOBUF_IMPORTED_BYTES_MAX, unit)?;
+            Source::read(text, &mut self.declarations)
+        } else if let Some(text) = built_in::text(name) {
+            Source::read(&text, &mut self.declarations)
+        } else if let Some(encoded) = built_in::descriptor(name) {
+            Source::from_descriptor(encoded, &mut self.declarations)
+        } else {
+            let name = name.to_owned();
+            return Err(ParseError::UnknownImport { name });
+        };
+        let added = source.and_then(|source| self.add(name, &source));
+        added.map_err(|error| match error {
+            ParseError::Reference { .. } => error,
+            _ => ParseError::Reference {
+                name: name.to_owned(),
+                error: Box::new(error),
+            },
+        })
+    }
+}
+
+fn invalid(error: &DescriptorError) -> ParseError {
+    let position = error.line().zip(error.column());
+    ParseError::Invalid {
+        position: position.map(|(line, column)| Position {
+            line: line + 1,
+            column: column + 1,
+        }),
+        reason: error.to_string(),
+    }
+}

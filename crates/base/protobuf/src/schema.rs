@@ -1,0 +1,144 @@
+//! A parsed Protobuf schema.
+
+use std::ops::Range;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::compatibility::{self, Incompatibility};
+use crate::compile::Compiled;
+use crate::error::{DecodeError, EncodeError, ParseError};
+use crate::payload::indexes::{self, split_indexes};
+use crate::payload::{from_json, to_json, validate};
+use crate::print::{Form, print};
+use crate::table::Table;
+
+/// A `.proto` file with its imports resolved.
+///
+/// A `body` is what follows the schema id in a record: the message indexes, and then the message.
+#[derive(Debug)]
+pub struct Schema {
+    table: Table,
+    canonical: String,
+    normalized: String,
+    descriptor: Vec<u8>,
+}
+
+impl Schema {
+    /// Parses the text of a `.proto` file, or a `FileDescriptorProto` in base64.
+    ///
+    /// `references` has the import path and the text of every file that is imported, directly or not. The files
+    /// below `google/protobuf/`, `google/type/` and `confluent/` are built in.
+    pub fn parse(text: &str, references: &[(&str, &str)]) -> Result<Self, ParseError> {
+        let mut compiled = Compiled::new(text, references)?;
+        let mut canonical = print(&compiled, Form::Canonical);
+        // The canonical text is what gets stored. So it must be valid, and it alone decides what the schema means.
+        if canonical != text {
+            compiled = Compiled::new(&canonical, references).map_err(without_position)?;
+            canonical = print(&compiled, Form::Canonical);
+        }
+        Ok(Self {
+            table: Table::new(&compiled.indexed_file()),
+            canonical,
+            normalized: print(&compiled, Form::Normalized),
+            descriptor: compiled.serialize()?,
+        })
+    }
+
+    /// The text to store. It is the same for a file and for its descriptor, and has no comments.
+    pub fn canonical_text(&self) -> String {
+        self.canonical.clone()
+    }
+
+    /// The canonical text with sorted imports, fields and enum values, and with fully qualified type names.
+    pub fn normalized_text(&self) -> String {
+        self.normalized.clone()
+    }
+
+    /// The `FileDescriptorProto` in base64.
+    pub fn serialized_text(&self) -> String {
+        STANDARD.encode(&self.descriptor)
+    }
+
+    /// An estimate of the memory that the schema takes.
+    pub fn memory_bytes(&self) -> usize {
+        let texts = self.canonical.capacity() + self.normalized.capacity();
+        size_of::<Self>() + texts + self.descriptor.capacity() + self.table.memory_bytes()
+    }
+
+    /// The reasons why this schema cannot read what `writer` wrote. It is empty if it can.
+    pub fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::incompatibilities(&self.table, &writer.table)
+    }
+
+    pub fn validate(&self, body: &[u8]) -> Result<(), DecodeError> {
+        let (indexes, message) = split_indexes(body)?;
+        self.validate_message(indexes, message)
+    }
+
+    /// Validates a message whose encoded indexes are elsewhere, such as in a header.
+    pub fn validate_message(&self, indexes: &[u8], message: &[u8]) -> Result<(), DecodeError> {
+        validate(&self.table, indexes::find(&self.table, indexes)?, message)
+    }
+
+    /// Validates a body and writes it as JSON.
+    ///
+    /// This follows the JSON mapping of Protobuf, with these differences: fields have their original names, 64-bit
+    /// integers are numbers, Confluent's decimal is a string, and `Any` and `FieldMask` are ordinary messages.
+    /// A field that is not set is left out only if it has presence and declares no default.
+    pub fn to_json(&self, body: &[u8], json_bytes_max: usize) -> Result<String, DecodeError> {
+        let (indexes, message) = split_indexes(body)?;
+        self.message_to_json(indexes, message, json_bytes_max)
+    }
+
+    /// Like [`Self::to_json`], for a message whose encoded indexes are elsewhere.
+    pub fn message_to_json(
+        &self,
+        indexes: &[u8],
+        message: &[u8],
+        json_bytes_max: usize,
+    ) -> Result<String, DecodeError> {
+        Ok(self
+            .message_to_json_with_decimals(indexes, message, json_bytes_max)?
+            .0)
+    }
+
+    /// Like [`Self::message_to_json`], and tells where the JSON has the digits of decimals.
+    pub fn message_to_json_with_decimals(
+        &self,
+        indexes: &[u8],
+        message: &[u8],
+        json_bytes_max: usize,
+    ) -> Result<(String, Vec<Range<usize>>), DecodeError> {
+        let id = indexes::find(&self.table, indexes)?;
+        to_json(&self.table, id, message, json_bytes_max)
+    }
+
+    /// Encodes JSON as a body with the first message of the file.
+    ///
+    /// It takes what [`Self::to_json`] writes, and also names in lowerCamelCase and numbers in strings.
+    pub fn from_json(&self, json: &[u8]) -> Result<Vec<u8>, EncodeError> {
+        let id = *self.table.top_level.first().ok_or(EncodeError::NoMessage)?;
+        let mut body = indexes::encode(&[0]);
+        body.extend(from_json(&self.table, id, json)?);
+        Ok(body)
+    }
+
+    /// Encodes JSON as a body with a message of the file. Its name can lack the package.
+    pub fn from_json_as(&self, message: &str, json: &[u8]) -> Result<Vec<u8>, EncodeError> {
+        let Some((id, mut body)) = indexes::find_by_name(&self.table, message) else {
+            let name = message.to_owned();
+            return Err(EncodeError::UnknownMessage { name });
+        };
+        body.extend(from_json(&self.table, id, json)?);
+        Ok(body)
+    }
+}
+
+/// A position in the canonical text would mislead the author of the original.
+fn without_position(mut error: ParseError) -> ParseError {
+    if let ParseError::Invalid { position, .. } = &mut error {
+        *position = None;
+    }
+    error
+}

@@ -1,0 +1,243 @@
+//! Parsing and printing.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use proptest::prelude::*;
+
+use crate::limits::{PROTOBUF_SCHEMA_BYTES_MAX, PROTOBUF_SCHEMA_DEPTH_MAX};
+use crate::{ParseError, Schema};
+
+const PROTO3: &str = r#"syntax = "proto3";
+package shop.v1;
+
+import "confluent/meta.proto";
+import "google/protobuf/timestamp.proto";
+
+option java_package = "com.example";
+
+message Order {
+  reserved 8 to 9;
+  reserved "old";
+
+  option deprecated = true;
+
+  message Line {}
+  map<string, Line> lines = 2;
+  optional int64 id = 1 [json_name = "ID"];
+  google.protobuf.Timestamp at = 3 [(confluent.field_meta) = {
+    doc: "é \"quoted\"",
+    params: [
+      {
+        key: "k",
+        value: "v"
+      }
+    ]
+  }];
+
+  oneof payment {
+    string card = 5;
+    State state = 4;
+  }
+}
+enum State {
+  NEW = 0;
+  PAID = 1 [deprecated = true];
+}
+
+service Orders {
+  rpc Watch (Order.Line) returns (stream Order);
+}
+"#;
+
+const PROTO2: &str = r#"syntax = "proto2";
+
+message Old {
+  required bytes id = 1 [default = "\x00\xff"];
+
+  repeated group Item = 2 {
+    optional float price = 3 [default = -inf];
+  }
+
+  extensions 100 to max;
+}
+
+extend Old {
+  repeated sint32 codes = 100 [packed = true];
+}
+"#;
+
+fn parse(text: &str) -> Schema {
+    Schema::parse(text, &[]).unwrap()
+}
+
+fn error(text: &str) -> String {
+    Schema::parse(text, &[]).unwrap_err().to_string()
+}
+
+#[test]
+fn text_and_descriptor_give_the_same_canonical_text() {
+    for text in [PROTO3, PROTO2] {
+        let schema = parse(&format!("/* é */ {} // End", text.replace('\n', " ")));
+        assert_eq!(schema.canonical_text(), text);
+        assert_eq!(parse(&schema.serialized_text()).canonical_text(), text);
+        let normalized = schema.normalized_text();
+        assert_eq!(parse(&normalized).normalized_text(), normalized);
+    }
+}
+
+#[test]
+fn normalized_text_ignores_the_order_of_fields() {
+    let first = parse("message M { optional M a = 1; optional int32 b = 2; }");
+    let second = parse("message M { optional int32 b = 2; optional .M a = 1; }");
+    assert_ne!(first.canonical_text(), second.canonical_text());
+    assert_eq!(first.normalized_text(), second.normalized_text());
+}
+
+#[test]
+fn explicit_map_entry_is_a_map() {
+    let explicit = parse(
+        "syntax = 'proto3'; message M { repeated .M.TagsEntry tags = 1;
+         message TagsEntry { option map_entry = true; string key = 1; int32 value = 2; } }",
+    );
+    let short = parse("syntax = 'proto3'; message M { map<string, int32> tags = 1; }");
+    assert_eq!(explicit.canonical_text(), short.canonical_text());
+    assert!(error("message M { option map_entry = true; }").contains("key = 1"));
+}
+
+#[test]
+fn messages_keep_their_indexes_among_maps_and_groups() {
+    let schema = parse(
+        "message M { oneof o { group A = 9 {} } message B {} map<bool, M> c = 2; message D {}
+         extensions 5; extend M { optional group E = 5 {} } optional group F = 1 {} }",
+    );
+    let normalized = parse(&schema.normalized_text());
+    for (name, index) in [("M.A", 0), ("M.B", 1), ("M.D", 3), ("M.E", 4), ("M.F", 5)] {
+        for schema in [&schema, &normalized] {
+            assert_eq!(schema.from_json_as(name, b"{}").unwrap(), [4, 0, 2 * index]);
+        }
+    }
+}
+
+#[test]
+fn hidden_type_keeps_its_meaning() {
+    let schema = parse(
+        "package p; message A {} message B { message A {} message p {} optional .p.A a = 1; }",
+    );
+    assert!(schema.canonical_text().contains("optional .p.A a = 1;"));
+}
+
+#[test]
+fn imports_come_from_references() {
+    let text = "import 'c.proto'; message M { optional A a = 1; }";
+    let descriptor = parse("message A {}").serialized_text();
+    let references = [
+        ("a.proto", descriptor.as_str()),
+        ("b.proto", "import public 'a.proto';"),
+        ("c.proto", "import public 'b.proto';"),
+    ];
+    Schema::parse(text, &references).unwrap();
+    assert!(error(text).contains("\"c.proto\" is not among the references"));
+    assert!(error("import 'Cargo.toml';").contains("not among the references"));
+    let circle = [
+        ("c.proto", "import 'd.proto';"),
+        ("d.proto", "import 'c.proto';"),
+    ];
+    let circular = Schema::parse(text, &circle).unwrap_err();
+    assert!(
+        circular.to_string().contains("imports itself"),
+        "{circular}"
+    );
+}
+
+#[test]
+fn errors_have_a_position() {
+    assert!(
+        error("// é\nmessage M {\n  optional int32 = 1;\n}").starts_with("line 3, column 18: ")
+    );
+    assert!(error("message M {\n  optional Missing m = 1;\n}").starts_with("line 2, column 12: "));
+}
+
+#[test]
+fn editions_are_refused_by_name() {
+    for text in [
+        "// New\nedition = \"2023\";".to_owned(),
+        STANDARD.encode(b"\x62\x08editions"),
+    ] {
+        assert_eq!(Schema::parse(&text, &[]).unwrap_err(), ParseError::Editions);
+    }
+}
+
+#[test]
+fn descriptor_with_unknown_syntax_is_refused() {
+    assert!(error(&STANDARD.encode(b"\x62\x06proto4")).contains("neither proto2 nor proto3"));
+}
+
+#[test]
+fn deepest_schema_fits_the_stack() {
+    let depth = PROTOBUF_SCHEMA_DEPTH_MAX;
+    parse(&("message M {".repeat(depth) + &"}".repeat(depth)));
+    parse(&with_option(&format!(
+        " = {}{}",
+        "{ m ".repeat(depth - 1) + "{",
+        "}".repeat(depth)
+    )));
+    let long = 20_000;
+    parse(&format!(
+        "{}option go_package = '{}';",
+        "\n".repeat(long),
+        "é".repeat(long)
+    ));
+    parse(&with_option(&format!(" = {{ s: '{}' }}", "é".repeat(long))));
+}
+
+#[test]
+fn schemas_beyond_the_limits_are_refused() {
+    let ranges: Vec<_> = (1..2_000).map(|number| number.to_string()).collect();
+    for text in [
+        " ".repeat(PROTOBUF_SCHEMA_BYTES_MAX + 1),
+        "message M {".repeat(10_000),
+        with_option(&format!(
+            " = {{{}{}}}",
+            "m <".repeat(10_000),
+            ">".repeat(10_000)
+        )),
+        with_option(&format!("{} = {{}}", ".m".repeat(10_000))),
+        format!("package {};", "p".repeat(1_000)),
+        format!("message M {{ reserved {}; }}", ranges.join(",")),
+        format!(
+            "message M {{ extensions {} [a = '{}']; }}",
+            ranges[..900].join(","),
+            "a".repeat(2_000)
+        ),
+    ] {
+        let error = Schema::parse(&text, &[]).unwrap_err();
+        assert!(matches!(error, ParseError::Limit { .. }), "{error}");
+    }
+}
+
+fn with_option(rest: &str) -> String {
+    format!(
+        "import 'google/protobuf/descriptor.proto'; message M {{ optional M m = 1; optional string s = 2; }}
+         extend google.protobuf.FileOptions {{ optional M o = 5000; }} option (o){rest};"
+    )
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn damaged_schema_is_refused_or_stable(is_proto2: bool, index: prop::sample::Index, byte in 0..128_u8) {
+        let text = if is_proto2 { PROTO2 } else { PROTO3 };
+        let damage = |mut bytes: Vec<u8>| {
+            *index.get_mut(&mut bytes) = byte;
+            bytes
+        };
+        let descriptor = STANDARD.decode(parse(text).serialized_text()).unwrap();
+        for text in [String::from_utf8_lossy(&damage(text.into())).into_owned(), STANDARD.encode(damage(descriptor))] {
+            if let Ok(schema) = Schema::parse(&text, &[]) {
+                let canonical = schema.canonical_text();
+                prop_assert_eq!(parse(&canonical).canonical_text(), canonical);
+            }
+        }
+    }
+}
