@@ -29,7 +29,7 @@ public class Reference {
 
     private Schema writer;
 
-    private record Parsed(Schema schema, String canonical) {}
+    private record Parsed(Schema schema, String canonical, boolean hasValidDefaults) {}
 
     public static void main(String[] arguments) throws IOException {
         var reference = new Reference();
@@ -71,8 +71,8 @@ public class Reference {
             sample.put("blocks", encode(value, true));
             sample.put("json", Values.toJson(writer, value).toString());
             sample.put("ambiguous", generator.isAmbiguous);
-            if (index == 0 && !generator.isAmbiguous && response.at("/writer/valid_defaults").asBoolean() && value instanceof GenericRecord record) {
-                addDefaults(record, sample);
+            if (index == 0 && !generator.isAmbiguous && response.at("/writer/valid_defaults").asBoolean() && writer.getType() == Schema.Type.RECORD) {
+                addDefaults((GenericRecord) value, sample);
             }
         }
         return response;
@@ -105,33 +105,48 @@ public class Reference {
         if (!first.isValidDefault(value)) {
             return false;
         }
+        // Java pads or cuts a default of the wrong size, and replaces characters that are no bytes.
+        if (first.getType() == Schema.Type.FIXED || first.getType() == Schema.Type.BYTES) {
+            boolean hasSize = first.getType() == Schema.Type.BYTES || value.asText().length() == first.getFixedSize();
+            return hasSize && value.asText().chars().allMatch(character -> character < 256);
+        }
         return first.getType() != Schema.Type.RECORD || first.getFields().stream().allMatch(field ->
             fitsFirstBranches(field.schema(), value.has(field.name()) ? value.get(field.name()) : Accessor.defaultValue(field)));
     }
 
     private static Schema describe(JsonNode source, ObjectNode description) {
-        Parsed parsed = parse(source, false);
+        Parsed parsed = parse(source);
         if (parsed == null) {
             return null;
         }
         description.put("canonical", parsed.canonical);
-        description.put("valid_defaults", parse(source, true) != null);
+        description.put("valid_defaults", parsed.hasValidDefaults);
         return parsed.schema;
     }
 
     @SuppressWarnings("deprecation")
-    private static Parsed parse(JsonNode source, boolean validatesDefaults) {
+    private static Parsed parse(JsonNode source) {
         try {
-            var parser = new Schema.Parser().setValidateDefaults(validatesDefaults);
-            Schema.setValidateDefaults(validatesDefaults);
+            var parser = new Schema.Parser().setValidateDefaults(false);
+            Schema.setValidateDefaults(false);
             List<Schema> references = new ArrayList<>();
             for (JsonNode reference : source.get("references")) {
                 references.add(parser.parse(reference.asText()));
             }
             Schema schema = parser.parse(source.get("text").asText());
-            return new Parsed(schema, schema.toString(references, false));
+            return new Parsed(schema, schema.toString(references, false), parser.getTypes().values().stream().allMatch(Reference::hasValidDefaults));
         } catch (RuntimeException | StackOverflowError refusal) {
             return null;
+        }
+    }
+
+    /** The parser's own check refuses valid defaults of types whose definition is not complete yet. */
+    private static boolean hasValidDefaults(Schema type) {
+        try {
+            return type.getType() != Schema.Type.RECORD || type.getFields().stream().allMatch(field ->
+                !field.hasDefaultValue() || field.schema().isValidDefault(Accessor.defaultValue(field)));
+        } catch (StackOverflowError endless) {
+            return false;
         }
     }
 

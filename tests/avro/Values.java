@@ -11,6 +11,8 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import java.util.Set;
+import java.util.stream.Collectors;
 import org.apache.avro.Conversions;
 import org.apache.avro.LogicalTypes;
 import org.apache.avro.Schema;
@@ -95,7 +97,8 @@ class Values {
                 Schema branch = pick(schema.getTypes());
                 Object value = generate(branch, depth + 1);
                 JsonNode json = toJson(branch, value);
-                isAmbiguous |= schema.getTypes().stream().anyMatch(other -> other != branch && canTake(other, json));
+                boolean isWrapped = hasWrapper(schema, branch);
+                isAmbiguous |= !isWrapped && schema.getTypes().stream().anyMatch(other -> other != branch && canTake(other, json));
                 return value;
             default:
                 return null;
@@ -133,10 +136,48 @@ class Values {
                 schema.getFields().forEach(field -> fields.set(field.name(), toJson(field.schema(), ((GenericRecord) value).get(field.pos()))));
                 return fields;
             case UNION:
-                return toJson(schema.getTypes().get(DATA.resolveUnion(schema, value)), value);
+                Schema branch = schema.getTypes().get(DATA.resolveUnion(schema, value));
+                JsonNode json = toJson(branch, value);
+                return hasWrapper(schema, branch) ? NODES.objectNode().set(branch.getFullName(), json) : json;
             default:
                 return NODES.nullNode();
         }
+    }
+
+    private static boolean hasWrapper(Schema union, Schema branch) {
+        return union.getTypes().stream().anyMatch(other -> other != branch && resembles(branch, other));
+    }
+
+    /** Whether the JSON of a named branch could be taken for that of another branch. */
+    private static boolean resembles(Schema branch, Schema other) {
+        return switch (branch.getType()) {
+            case RECORD -> switch (other.getType()) {
+                case MAP -> true;
+                case RECORD -> fieldNames(branch).equals(fieldNames(other)) || fieldNames(branch).equals(Set.of(other.getFullName()));
+                case ENUM, FIXED -> fieldNames(branch).equals(Set.of(other.getFullName()));
+                default -> false;
+            };
+            case ENUM -> switch (other.getType()) {
+                case STRING, BYTES -> true;
+                case ENUM -> branch.getEnumSymbols().stream().anyMatch(other::hasEnumSymbol);
+                case FLOAT, DOUBLE -> branch.hasEnumSymbol("NaN") || branch.hasEnumSymbol("Infinity");
+                default -> false;
+            };
+            case FIXED -> switch (other.getType()) {
+                case STRING, BYTES, ENUM -> true;
+                case FIXED -> branch.getFixedSize() == other.getFixedSize() || isDecimal(branch) || isDecimal(other);
+                default -> false;
+            };
+            default -> false;
+        };
+    }
+
+    private static Set<String> fieldNames(Schema record) {
+        return record.getFields().stream().map(Schema.Field::name).collect(Collectors.toSet());
+    }
+
+    private static boolean isDecimal(Schema schema) {
+        return schema.getLogicalType() instanceof LogicalTypes.Decimal;
     }
 
     private static JsonNode bytesToJson(Schema schema, byte[] bytes) {

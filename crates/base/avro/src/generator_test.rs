@@ -223,7 +223,7 @@ impl Generator {
         if self.one_in(8) {
             object["aliases"] = json!([self.pick(&["T1", "T2", "shop.T3", ".T4"]), "Old"]);
         }
-        // Java cannot find an incomplete record without a namespace from inside a namespace.
+        // An incomplete record without a namespace has no name inside a namespace.
         if !namespace.is_empty() || keyword != "record" {
             self.names.push(full_name);
         }

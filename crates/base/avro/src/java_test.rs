@@ -8,8 +8,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
+use crate::Schema;
 use crate::generator_test::{Generator, Source};
-use crate::{EncodeErrorKind, Schema};
 
 /// `tests/avro/Reference.java`.
 struct Java {
@@ -52,6 +52,8 @@ fn verdicts_texts_and_bytes_equal_those_of_java() {
 impl Java {
     fn start() -> Self {
         let mut process = Command::new("java")
+            // Java overflows its stack on some recursive schemas, which is faster with a small one.
+            .args(["-Xss256k", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
             .args([
                 "-classpath",
                 &std::env::var("AVRO_CLASSPATH").unwrap(),
@@ -204,17 +206,6 @@ impl Comparison {
             return;
         };
         let encoded = schema.from_json(json.as_bytes());
-        // Java pads or cuts a default of the wrong size, and replaces characters that are no bytes.
-        if encoded
-            .as_ref()
-            .is_err_and(|error| error.kind == EncodeErrorKind::InvalidDefault)
-        {
-            *self
-                .counts
-                .entry("defaults that only Java repairs")
-                .or_default() += 1;
-            return;
-        }
         let is_equal = encoded == Ok(bytes(&sample["bytes_with_defaults"]));
         self.expect("values encoded with defaults", is_equal, || {
             format!("{encoded:?}\n{}\n{sample}", schema.canonical_text())

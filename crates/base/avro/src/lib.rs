@@ -26,6 +26,8 @@ mod java_test;
 #[cfg(test)]
 mod schema_test;
 #[cfg(test)]
+mod union_test;
+#[cfg(test)]
 mod value_test;
 
 pub use compare::{Incompatibility, IncompatibilityKind};

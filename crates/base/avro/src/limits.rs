@@ -10,7 +10,7 @@ pub const AVRO_SCHEMA_PARTS_MAX: usize = 50_000;
 pub const AVRO_SCHEMA_DEPTH_MAX: usize = 127;
 /// Maximum length of a name in an Avro schema, in bytes, including its namespace.
 pub const AVRO_NAME_BYTES_MAX: usize = 512;
-/// Maximum nesting depth of records, arrays and maps in an Avro value.
+/// Maximum nesting depth of records, arrays, maps and wrappers of unions in an Avro value.
 pub const AVRO_VALUE_DEPTH_MAX: usize = 100;
 /// Number of fields and items that an Avro value of any size may have.
 pub const AVRO_STEPS_BASE: usize = 1_024;

@@ -1,5 +1,7 @@
 //! A parsed schema, and all that can be done with it.
 
+use std::ops::Range;
+
 use crate::compare::{self, Incompatibility};
 use crate::decode::{self, DecodeError};
 use crate::encode::{self, EncodeError, EncodeErrorKind, Encoder};
@@ -131,15 +133,31 @@ impl Schema {
 
     /// Decodes a value.
     ///
-    /// Unions have no wrapper. Bytes are base64. Decimals, NaN and the infinities are strings. Other logical types are
+    /// A branch of a union has no wrapper, unless it is named and could be taken for another one: then it is
+    /// `{"full.Name": value}`. Bytes are base64. Decimals, NaN and the infinities are strings. Other logical types are
     /// shown as their underlying type.
     pub fn to_json(&self, body: &[u8], json_bytes_max: usize) -> Result<String, DecodeError> {
+        Ok(self.to_json_with_decimals(body, json_bytes_max)?.0)
+    }
+
+    /// Like [`Self::to_json`], and tells where the JSON has the digits of decimals.
+    pub fn to_json_with_decimals(
+        &self,
+        body: &[u8],
+        json_bytes_max: usize,
+    ) -> Result<(String, Vec<Range<usize>>), DecodeError> {
         decode::to_json(&self.types, self.root, body, json_bytes_max)
+    }
+
+    /// Whether a value is nothing but bytes.
+    pub fn is_bytes(&self) -> bool {
+        matches!(self.types[self.root].kind, Kind::Bytes)
     }
 
     /// The inverse of [`Self::to_json`]. Missing fields get their defaults, and a decimal can also be a number.
     ///
-    /// If several branches of a union fit, it prefers one that loses nothing, and then the first.
+    /// If several branches of a union fit, it prefers one that loses nothing. Named branches that fit equally well are
+    /// an error. Any named branch can be in a wrapper with its full or short name.
     pub fn from_json(&self, json: &[u8]) -> Result<Vec<u8>, EncodeError> {
         let body = encode::from_json(&self.types, self.root, json)?;
         // Thousands of items that take no bytes can be encoded, but not decoded.

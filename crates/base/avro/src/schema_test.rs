@@ -52,7 +52,7 @@ fn references_are_printed_by_name_and_may_repeat_a_type() {
     assert_eq!(parsed.canonical_text(), text);
     assert_eq!(
         parsed.to_json(&[2, 0], 99).unwrap(),
-        quoted("{'id':'AA=='}")
+        quoted("{'S':{'id':'AA=='}}")
     );
 
     let error =

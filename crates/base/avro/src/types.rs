@@ -18,6 +18,8 @@ pub(crate) struct Type {
     /// Only bytes and fixed types can be decimals.
     pub(crate) decimal: Option<Decimal>,
     pub(crate) properties: Properties,
+    /// For each branch of a union, whether JSON names it in a wrapper. Empty if none has one.
+    pub(crate) wrapped: Box<[bool]>,
 }
 
 /// The attributes that Avro does not define, and `logicalType`: names with compact JSON, in the order of the text.
@@ -97,6 +99,14 @@ impl Types {
         self.0[id.0 as usize] = new;
     }
 
+    pub(crate) fn set_wrapped(&mut self, id: TypeId, wrapped: Box<[bool]>) {
+        self.0[id.0 as usize].wrapped = wrapped;
+    }
+
+    pub(crate) fn ids(&self) -> impl Iterator<Item = TypeId> {
+        (0..).map(TypeId).take(self.0.len())
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Type> {
         self.0.iter()
     }
@@ -123,12 +133,18 @@ impl Type {
             kind,
             decimal: None,
             properties: Properties::default(),
+            wrapped: Box::default(),
         }
+    }
+
+    #[inline]
+    pub(crate) fn wraps(&self, branch: usize) -> bool {
+        self.wrapped.get(branch) == Some(&true)
     }
 
     fn heap_bytes(&self) -> usize {
         let own_bytes = match &self.kind {
-            Kind::Union(branches) => size_of_val(&**branches),
+            Kind::Union(branches) => size_of_val(&**branches) + self.wrapped.len(),
             Kind::Record(record) => record.fields.iter().map(Field::memory_bytes).sum(),
             Kind::Enum(enumeration) => 2 * strings_bytes(&enumeration.symbols),
             _ => 0,

@@ -205,12 +205,14 @@ fn nested_unions_are_not_tried_again() {
         )
     };
     let schema = schema(&link("A", link("B", "'B'".to_owned(), "string"), "int"));
-    let inner = (0..60).fold("null".to_owned(), |next, _| {
+    let inner = (0..45).fold("null".to_owned(), |next, _| {
         format!("{{'next':{next},'last':'b'}}")
     });
     let json = quoted(&format!("{{'next':{inner},'last':1}}"));
     let body = schema.from_json(json.as_bytes()).unwrap();
-    assert_eq!(schema.to_json(&body, 9999).unwrap(), json);
+    let wrapped = schema.to_json(&body, 9999).unwrap();
+    assert_eq!(wrapped.matches(r#"{"B":"#).count(), 45);
+    assert_eq!(schema.from_json(wrapped.as_bytes()).unwrap(), body);
 
     let error = schema
         .from_json(json.replace("null", "7").as_bytes())

@@ -7,6 +7,8 @@ mod error;
 mod input;
 mod output;
 
+use std::ops::Range;
+
 use self::error::Decoded;
 pub use self::error::{DecodeError, DecodeErrorKind};
 use self::input::Input;
@@ -35,10 +37,15 @@ pub(crate) fn to_json(
     root: TypeId,
     body: &[u8],
     bytes_max: usize,
-) -> Result<String, DecodeError> {
+) -> Result<(String, Vec<Range<usize>>), DecodeError> {
     let text = String::with_capacity(bytes_max.min(64 + 2 * body.len()));
-    let json = walk(types, root, body, Json { text, bytes_max }).map_err(|error| *error)?;
-    Ok(json.text)
+    let output = Json {
+        text,
+        bytes_max,
+        decimals: Vec::new(),
+    };
+    let json = walk(types, root, body, output).map_err(|error| *error)?;
+    Ok((json.text, json.decimals))
 }
 
 fn walk<O: Output>(types: &Types, root: TypeId, body: &[u8], output: O) -> Decoded<O> {
@@ -67,6 +74,9 @@ impl<O: Output> Walker<'_, O> {
         if let Kind::Union(branches) = &current.kind {
             let index = self.input.int()?;
             let branch = item(branches, index).ok_or(DecodeErrorKind::UnknownBranch(index))?;
+            if item(&current.wrapped, index) == Some(&true) {
+                return self.wrapped(*branch);
+            }
             current = &self.types[*branch];
         }
         match &current.kind {
@@ -106,6 +116,20 @@ impl<O: Output> Walker<'_, O> {
             return Err(DecodeErrorKind::DecimalTooLong.into());
         }
         self.output.bytes(bytes, current.decimal)
+    }
+
+    /// The wrapper counts as a level, so that the JSON can be parsed again.
+    #[inline(never)]
+    fn wrapped(&mut self, branch: TypeId) -> Decoded<()> {
+        let name = self.types[branch].kind.label();
+        self.open("{")?;
+        // A namespace can have characters that need escapes.
+        self.output.string(name.as_bytes())?;
+        self.output.literal(":");
+        self.value(branch)
+            .map_err(|error| error.inside(Segment::field(name)))?;
+        self.close("}");
+        self.output.check_size()
     }
 
     #[inline(never)]

@@ -1,6 +1,7 @@
 //! What the walker does with the parts of a value: nothing, or write them as JSON.
 
 use std::fmt::{Debug, Write};
+use std::ops::Range;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -35,6 +36,8 @@ pub(super) struct Discard;
 pub(super) struct Json {
     pub(super) text: String,
     pub(super) bytes_max: usize,
+    /// Where the text has the digits of decimals.
+    pub(super) decimals: Vec<Range<usize>>,
 }
 
 impl Output for Discard {
@@ -89,7 +92,9 @@ impl Output for Json {
     fn bytes(&mut self, bytes: &[u8], decimal: Option<Decimal>) -> Decoded<()> {
         self.text.push('"');
         if let Some(decimal) = decimal {
+            let start = self.text.len();
             decimal.write_text(&mut self.text, bytes);
+            self.decimals.push(start..self.text.len());
         } else {
             self.check_room(bytes.len())?;
             STANDARD.encode_string(bytes, &mut self.text);

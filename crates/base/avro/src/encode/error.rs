@@ -26,6 +26,10 @@ pub enum EncodeErrorKind {
     UnknownField(String),
     #[error("the field occurs twice")]
     DuplicateField,
+    #[error(
+        "the value could be {branches}; name its branch of the union, as in {{\"{first}\": value}}"
+    )]
+    AmbiguousBranch { branches: String, first: String },
     #[error("it has more than {AVRO_VALUE_DEPTH_MAX} levels")]
     TooDeep,
     #[error("the encoded value is larger than {AVRO_ENCODED_BYTES_MAX} bytes")]
@@ -45,10 +49,13 @@ impl EncodeError {
     }
 
     /// Another branch of a union cannot help.
-    pub(super) fn is_limit(&self) -> bool {
+    pub(super) fn is_final(&self) -> bool {
         matches!(
             self.kind,
-            EncodeErrorKind::TooDeep | EncodeErrorKind::TooLarge | EncodeErrorKind::TooManySteps
+            EncodeErrorKind::TooDeep
+                | EncodeErrorKind::TooLarge
+                | EncodeErrorKind::TooManySteps
+                | EncodeErrorKind::AmbiguousBranch { .. }
         )
     }
 }

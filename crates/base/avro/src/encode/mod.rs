@@ -1,8 +1,9 @@
 //! Encodes JSON with a schema.
 //!
-//! The JSON does not name the branch of a union, so branches are tried. The choice for each object and array is
+//! The JSON need not name the branch of a union, so branches are tried. The choice for each object and array is
 //! remembered: otherwise, nested unions would take exponential time.
 
+mod candidate;
 mod error;
 mod scalar;
 
@@ -10,6 +11,7 @@ use std::collections::HashMap;
 
 use flotilla_json::{Node, NodeKind};
 
+use self::candidate::{Candidate, candidates};
 pub use self::error::{EncodeError, EncodeErrorKind};
 use crate::json::{self, excerpt};
 use crate::limits::{
@@ -17,14 +19,14 @@ use crate::limits::{
     AVRO_JSON_VALUES_MAX, AVRO_STEPS_PER_BYTE, AVRO_VALUE_DEPTH_MAX,
 };
 use crate::path::Segment;
-use crate::types::{Field, Kind, Record, Type, TypeId, Types};
+use crate::types::{Field, Kind, Record, TypeId, Types};
 use crate::write;
 
 pub(crate) struct Encoder<'a> {
     types: &'a Types,
     out: Vec<u8>,
     /// For a union and the address of a value's text: the branch that fits, if any.
-    choices: HashMap<(TypeId, usize), Option<usize>>,
+    choices: HashMap<(TypeId, usize), Option<Candidate>>,
     steps_left: usize,
 }
 
@@ -201,7 +203,7 @@ impl<'a> Encoder<'a> {
             context.notation = Notation::Default;
         }
         match self.value(field.type_id, &json::reread(default), context) {
-            Err(error) if !error.is_limit() => Err(EncodeErrorKind::InvalidDefault.into()),
+            Err(error) if !error.is_final() => Err(EncodeErrorKind::InvalidDefault.into()),
             other => other,
         }
     }
@@ -216,22 +218,25 @@ impl<'a> Encoder<'a> {
         let key = (id, node.text.as_ptr().addr());
         let candidates = match self.choices.get(&key) {
             Some(choice) => choice.iter().copied().collect(),
-            None => self.candidates(branches, node, context.notation)?,
+            None => {
+                self.spend(branches.len())?;
+                candidates(self.types, id, branches, node, context.notation)
+            }
         };
         let has_parts = matches!(node.kind, NodeKind::Object(_) | NodeKind::Array(_));
         let is_remembered = has_parts && candidates.len() > 1;
         let start = self.out.len();
         let mut first_error = None;
-        for index in candidates {
-            write::index(&mut self.out, index);
-            match self.value(branches[index], node, context) {
+        for (position, &candidate) in candidates.iter().enumerate() {
+            match self.branch(candidate, node, context) {
                 Ok(()) => {
+                    self.refuse_rivals(candidate, &candidates[position + 1..], node, context)?;
                     if is_remembered {
-                        self.choices.insert(key, Some(index));
+                        self.choices.insert(key, Some(candidate));
                     }
                     return Ok(());
                 }
-                Err(error) if error.is_limit() => return Err(error),
+                Err(error) if error.is_final() => return Err(error),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
             self.out.truncate(start);
@@ -243,22 +248,54 @@ impl<'a> Encoder<'a> {
         Err(first_error.unwrap_or_else(|| mismatch(self.describe(branches), node)))
     }
 
-    /// The branches that take this kind of JSON, in the order in which they are tried.
-    fn candidates(
+    fn branch(
         &mut self,
-        branches: &[TypeId],
+        candidate: Candidate,
         node: &Node<'_>,
-        notation: Notation,
-    ) -> Result<Vec<usize>, EncodeError> {
-        self.spend(branches.len())?;
-        let rank_of = |index: &usize| rank(&self.types[branches[*index]], node);
-        let mut candidates: Vec<_> = (0..branches.len())
-            .filter(|index| rank_of(index).is_some())
-            .collect();
-        if notation == Notation::Message {
-            candidates.sort_by_key(rank_of);
+        mut context: Context,
+    ) -> Result<(), EncodeError> {
+        write::index(&mut self.out, candidate.index);
+        if candidate.needs_wrapper {
+            context = context.deeper()?;
         }
-        Ok(candidates)
+        match &node.kind {
+            NodeKind::Object(members) if candidate.is_in_wrapper => {
+                let (name, value) = &members[0];
+                self.value(candidate.type_id, value, context)
+                    .map_err(|error| error.inside(Segment::field(&json::content(name))))
+            }
+            _ => self.value(candidate.type_id, node, context),
+        }
+    }
+
+    /// Fails if another named branch fits as well as the chosen one.
+    fn refuse_rivals(
+        &mut self,
+        chosen: Candidate,
+        others: &[Candidate],
+        node: &Node<'_>,
+        context: Context,
+    ) -> Result<(), EncodeError> {
+        if context.notation != Notation::Message {
+            return Ok(());
+        }
+        let end = self.out.len();
+        let mut fitting = Vec::new();
+        for &rival in others.iter().filter(|other| chosen.has_rival(**other)) {
+            match self.branch(rival, node, context) {
+                Ok(()) => fitting.push(rival.type_id),
+                Err(error) if error.is_final() => return Err(error),
+                Err(_) => self.spend(STEPS_PER_ERROR)?,
+            }
+            self.out.truncate(end);
+        }
+        if fitting.is_empty() {
+            return Ok(());
+        }
+        fitting.insert(0, chosen.type_id);
+        let branches = self.describe(&fitting);
+        let first = self.types[chosen.type_id].kind.label().to_owned();
+        Err(EncodeErrorKind::AmbiguousBranch { branches, first }.into())
     }
 
     fn describe(&self, branches: &[TypeId]) -> String {
@@ -283,40 +320,6 @@ impl Context {
         }
         let depth = self.depth + 1;
         Ok(Self { depth, ..self })
-    }
-}
-
-/// A branch that keeps the value as it is written has a lower rank. `None` if the branch cannot take the value.
-fn rank(branch: &Type, node: &Node<'_>) -> Option<u8> {
-    let is_number = matches!(
-        node.kind,
-        NodeKind::Int32 | NodeKind::Int64 | NodeKind::Double
-    );
-    match (&branch.kind, &node.kind) {
-        (Kind::Null, NodeKind::Null)
-        | (Kind::Boolean, NodeKind::Boolean)
-        | (Kind::Int, NodeKind::Int32)
-        | (Kind::Long, NodeKind::Int32 | NodeKind::Int64)
-        | (Kind::Enum(_), NodeKind::Text)
-        | (Kind::Array(_), NodeKind::Array(_)) => Some(0),
-        (Kind::Record(record), NodeKind::Object(members)) => {
-            Some(if record.fields.len() == members.len() {
-                0
-            } else {
-                2
-            })
-        }
-        (Kind::String, NodeKind::Text) | (Kind::Map(_), NodeKind::Object(_)) => Some(1),
-        (Kind::Bytes | Kind::Fixed(_), NodeKind::Text) => {
-            Some(if branch.decimal.is_some() { 2 } else { 3 })
-        }
-        (Kind::Double | Kind::Float, NodeKind::Text) => {
-            json::non_finite(&json::content(node.text)).map(|_| 2)
-        }
-        (Kind::Double, _) if is_number => Some(1),
-        (Kind::Float, _) if is_number => Some(2),
-        _ if is_number && branch.decimal.is_some() => Some(3),
-        _ => None,
     }
 }
 

@@ -132,6 +132,7 @@ pub(super) fn annotate(kind: Kind, object: &Object<'_>) -> Type {
     Type {
         decimal: decimal(&kind, object),
         properties: properties(object, is_reserved),
+        wrapped: Box::default(),
         kind,
     }
 }

@@ -38,7 +38,7 @@ pub enum ParseError {
     )]
     Redefined(String),
     #[error(
-        "a type without a namespace has the name of a type with one, and would be mistaken for it; give it a namespace"
+        "a type without a namespace is used inside a namespace, where its name would mean another type; give it a namespace"
     )]
     AmbiguousName,
     #[error("{owner} needs {attribute:?} to be {expected}")]

@@ -3,6 +3,7 @@
 mod attributes;
 mod error;
 mod redefinition;
+mod wrappers;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -22,8 +23,6 @@ pub(crate) struct Parser {
     defined: HashMap<String, TypeId>,
     /// The names that were used before the end of their definition. Their entries in `types` are placeholders.
     awaited: BTreeMap<String, TypeId>,
-    /// The records whose fields are being read.
-    open_records: Vec<Name>,
     /// Later definitions of a name. They are compared when no placeholder is left.
     redefinitions: Vec<(TypeId, Type)>,
     part_count: usize,
@@ -49,7 +48,8 @@ impl Parser {
         Ok(root)
     }
 
-    pub(crate) fn finish(self) -> Types {
+    pub(crate) fn finish(mut self) -> Types {
+        wrappers::mark(&mut self.types);
         self.types
     }
 
@@ -102,7 +102,7 @@ impl Parser {
         self.read_type(node, namespace)
     }
 
-    /// A name without a dot means a type of the current namespace or, if there is none, a type without a namespace.
+    /// A name without a dot means a type of the current namespace or, if there is none, a complete type without a namespace.
     fn find(&mut self, name: &str, namespace: &str) -> Result<TypeId, ParseError> {
         if let Some(kind) = Kind::primitive(name) {
             if let Some(&id) = self.defined.get(name) {
@@ -118,11 +118,7 @@ impl Parser {
         if let Some(&id) = candidates.iter().find_map(|name| self.defined.get(*name)) {
             return Ok(id);
         }
-        let is_open = |name: &&str| self.open_records.iter().any(|open| open.full() == *name);
-        let awaited = candidates
-            .into_iter()
-            .find(is_open)
-            .unwrap_or(candidates[0]);
+        let awaited = qualified.full();
         if let Some(&id) = self.awaited.get(awaited) {
             return Ok(id);
         }
@@ -208,7 +204,6 @@ impl Parser {
             return Err(invalid(name.full(), "fields", "an array"));
         };
         self.count(nodes.len())?;
-        self.open_records.push(name.clone());
         let mut fields = Vec::with_capacity(nodes.len());
         let mut positions = HashMap::with_capacity(nodes.len());
         for node in nodes {
@@ -221,7 +216,6 @@ impl Parser {
             }
             fields.push(field);
         }
-        self.open_records.pop();
         Ok(Kind::Record(Box::new(Record {
             declaration,
             is_error: object
