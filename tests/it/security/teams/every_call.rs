@@ -18,6 +18,9 @@ use super::kafka_requests;
 
 /// Kafka Connect's interface has no OpenAPI document.
 const CONNECT_ROUTES: &str = include_str!("../../../../crates/interfaces/http/src/connect/mod.rs");
+/// Nor has that of the schema registry.
+const REGISTRY_ROUTES: &str =
+    include_str!("../../../../crates/interfaces/http/src/subjects/mod.rs");
 /// A denial comes at once. A call of the owner that takes longer is at work, or waits for something.
 const OWNER_TIMEOUT: Duration = Duration::from_millis(700);
 
@@ -50,7 +53,7 @@ struct Probe {
 async fn every_call_keeps_teams_apart() {
     let teams = Teams::start().await;
     let mut probes = Vec::new();
-    for interface in ["grpc", "http", "connect", "kafka", "text"] {
+    for interface in ["grpc", "http", "connect", "registry", "kafka", "text"] {
         let listed = read_list(interface, &teams);
         let known: BTreeSet<_> = listed.iter().map(|probe| probe.call.clone()).collect();
         let served = served(interface, &teams).await;
@@ -125,6 +128,11 @@ impl Probe {
                     .http(key, &teams.connect_address(), self.http_request())
                     .await
             }
+            "registry" => {
+                teams
+                    .http(key, &teams.registry_address(), self.http_request())
+                    .await
+            }
             "kafka" => Box::pin(kafka_requests::send(teams.kafka(key).await, &self.call)).await,
             _ => self.send_text(teams, key).await,
         }
@@ -190,6 +198,7 @@ fn read_list(interface: &'static str, teams: &Teams) -> Vec<Probe> {
     let text = std::fs::read_to_string(path).unwrap();
     let text = text
         .replace("$ENDPOINT", teams.endpoint.url())
+        .replace("$GUID", &teams.schema_guid)
         .replace("$SCHEDULED", &teams.scheduled_id);
     let lines = text.lines().filter(|line| !line.is_empty());
     let probes = lines.map(|line| {
@@ -231,12 +240,8 @@ async fn served(interface: &str, teams: &Teams) -> BTreeSet<String> {
             });
             operations.collect()
         }
-        "connect" => {
-            let literals = CONNECT_ROUTES.split('"');
-            let paths = literals
-                .filter(|text| text.starts_with('/') && !text.contains(char::is_whitespace));
-            paths.map(str::to_owned).collect()
-        }
+        "connect" => paths_in(CONNECT_ROUTES),
+        "registry" => paths_in(REGISTRY_ROUTES),
         "kafka" => {
             let versions = teams
                 .kafka("")
@@ -263,6 +268,13 @@ async fn served(interface: &str, teams: &Teams) -> BTreeSet<String> {
     }
 }
 
+fn paths_in(source: &str) -> BTreeSet<String> {
+    let literals = source.split('"');
+    let paths =
+        literals.filter(|text| text.starts_with('/') && !text.contains(char::is_whitespace));
+    paths.map(str::to_owned).collect()
+}
+
 /// Everything of bravo that a call could change, as the administrator sees it.
 async fn state(teams: &Teams) -> Vec<String> {
     let mut state = Vec::new();
@@ -281,6 +293,7 @@ async fn state(teams: &Teams) -> Vec<String> {
             r#"group_id: "bravo.billing""#,
         ),
         ("ScheduledMessages/ListScheduledMessages", ""),
+        ("Subjects/ListSubjects", ""),
         ("Access/ListRules", ""),
         ("Access/ListKeys", ""),
     ] {

@@ -28,6 +28,8 @@ pub(super) struct Teams {
     pub(super) endpoint: Endpoint,
     /// Of the message that bravo has scheduled.
     pub(super) scheduled_id: String,
+    /// Of the schema with id 1, which is in the subject `bravo.orders-value`.
+    pub(super) schema_guid: String,
     connect_port: u16,
 }
 
@@ -69,6 +71,7 @@ impl Teams {
         let settings = [
             ("auth.anonymous", "true"),
             ("listen.kafka", ""),
+            ("listen.registry", ""),
             ("listen.connect", &*connect_port.to_string()),
             ("outbound.allowed_networks", "\"127.0.0.0/8\""),
         ];
@@ -84,11 +87,21 @@ impl Teams {
             viewer: key(&guarded, "viewer", &["describe cluster"]).await,
             endpoint: Endpoint::accepting().await,
             scheduled_id: String::new(),
+            schema_guid: String::new(),
             connect_port,
             guarded,
         };
         teams.create_things().await;
+        teams.schema_guid = teams.read_schema_guid().await;
         teams
+    }
+
+    async fn read_schema_guid(&self) -> String {
+        let request = HttpRequest::get("/schemas/ids/1");
+        let address = self.registry_address();
+        let reply = self.http(&self.bravo, &address, request).await;
+        let schema: serde_json::Value = serde_json::from_str(&reply.accepted()).unwrap();
+        schema["guid"].as_str().unwrap().to_owned()
     }
 
     async fn create_things(&mut self) {
@@ -99,6 +112,12 @@ impl Teams {
             (
                 "SchemaAdmin/RegisterSchema",
                 &format!(r#"topic: "bravo.orders" schema: '{{"title":"{SECRET}"}}'"#),
+            ),
+            (
+                "Subjects/RegisterSubjectVersion",
+                &format!(
+                    r#"subject: "bravo.orders-value" source {{ schema_type: "JSON" text: '{{"title":"{SECRET}"}}' }}"#
+                ),
             ),
             (
                 "Produce/Produce",
@@ -228,6 +247,10 @@ impl Teams {
 
     pub(super) fn http_address(&self) -> String {
         self.guarded.cluster.nodes()[0].http_address()
+    }
+
+    pub(super) fn registry_address(&self) -> String {
+        self.guarded.cluster.nodes()[0].registry_address()
     }
 
     pub(super) fn connect_address(&self) -> String {
