@@ -9,6 +9,7 @@ use flotilla_client::TopicName;
 use serde::{Deserialize, Serialize};
 
 use super::quotas::SavedQuotas;
+use super::subjects::SavedVersion;
 use crate::backup::progress::Gaps;
 use crate::error::CommandError;
 
@@ -22,6 +23,9 @@ pub(super) struct Catalog {
     pub cluster_id: String,
     pub began_at: Option<String>,
     pub topics: Vec<SavedTopic>,
+    /// Of the subjects that belong to no topic.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub subject_versions: Vec<SavedVersion>,
     pub access_rules: Vec<String>,
     #[serde(default, skip_serializing_if = "SavedQuotas::is_empty")]
     pub quotas: SavedQuotas,
@@ -40,6 +44,9 @@ pub(super) struct SavedTopic {
     /// All versions, oldest first.
     pub schemas: Vec<String>,
     pub partitions: Vec<SavedPartition>,
+    /// Releases without the schema registry ignore them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub subject_versions: Vec<SavedVersion>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

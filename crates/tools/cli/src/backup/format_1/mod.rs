@@ -8,6 +8,7 @@ mod quotas;
 mod record_file;
 mod restore;
 mod save;
+mod subjects;
 
 pub(super) use restore::run as restore;
 pub(super) use save::run as save;

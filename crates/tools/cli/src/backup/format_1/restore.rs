@@ -38,6 +38,7 @@ pub(crate) async fn run(
     let Context { global, output, .. } = context;
     let Catalog {
         mut topics,
+        subject_versions,
         access_rules,
         quotas,
         gaps,
@@ -76,6 +77,11 @@ pub(crate) async fn run(
     };
     let mut progress = Progress::new(progress.output);
     progress.gaps = gaps;
+    if args.topics.is_empty() {
+        super::subjects::restore(&client, &subject_versions).await?;
+    } else if !subject_versions.is_empty() {
+        progress.output.note("warning: subjects that belong to no topic are not restored, so records with their ids may not be decodable");
+    }
     for topic in &topics {
         restore_topic(&client, directory, args, topic, &mut progress).await?;
     }
@@ -179,6 +185,7 @@ async fn restore_topic(
 ) -> Result<(), CommandError> {
     let (admin, name) = (client.admin(), topic.name()?);
     let failed = |what: &str| CommandError::cluster(format!("restore {what} of topic {name}"));
+    super::subjects::restore(client, &topic.subject_versions).await?;
     let new = NewTopic {
         name: name.clone(),
         partitions: Some(topic.partitions.len().try_into().unwrap_or(u32::MAX)),

@@ -76,6 +76,7 @@ async fn save(
             config: spec.config.clone(),
             schemas: schemas.into_iter().map(|version| version.schema).collect(),
             partitions: Vec::new(),
+            subject_versions: Vec::new(),
         };
         let unreachable = unreachable_partitions(&admin, &spec.name).await;
         for index in 0..spec.partitions.unwrap_or(1) {
@@ -88,15 +89,22 @@ async fn save(
             let saved = save_partition(source, &name, &offsets, &path, &mut progress);
             topic.partitions.push(saved.await?);
         }
+        // Read last, so that they include the schemas of all saved records.
+        let operation = format!("read the subjects of topic {}", spec.name);
+        let versions = super::subjects::of_topic(&client, &spec.name).await;
+        topic.subject_versions = versions.map_err(CommandError::cluster(operation))?;
         topics.push(topic);
         progress.topics += 1;
     }
+    let other_versions = super::subjects::of_no_topic(&client, &exported.manifest.topics).await;
+    let subject_versions = other_versions.map_err(CommandError::cluster("read the subjects"))?;
     progress.gaps.may_be_behind = StaleReads::so_far().map(|missing| missing.to_string());
     Catalog {
         format: FORMAT,
         cluster_id: exported.cluster_id,
         began_at,
         topics,
+        subject_versions,
         access_rules,
         quotas: SavedQuotas::of(quotas.iter().flatten()),
         gaps: progress.gaps.clone(),
