@@ -157,7 +157,7 @@ impl Schema {
     /// The inverse of [`Self::to_json`]. Missing fields get their defaults, and a decimal can also be a number.
     ///
     /// If several branches of a union fit, it prefers one that loses nothing. Named branches that fit equally well are
-    /// an error. Any named branch can be in a wrapper with its full or short name.
+    /// an error. Any branch can be in a wrapper with its keyword, or its full or short name.
     pub fn from_json(&self, json: &[u8]) -> Result<Vec<u8>, EncodeError> {
         let body = encode::from_json(&self.types, self.root, json)?;
         // Thousands of items that take no bytes can be encoded, but not decoded.

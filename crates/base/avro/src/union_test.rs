@@ -69,6 +69,13 @@ fn any_named_branch_accepts_a_wrapper() {
 }
 
 #[test]
+fn wrapper_selects_a_branch_without_a_name() {
+    let branches = ["'string'", "'bytes'"];
+    assert_eq!(encode(&branches, "{'bytes':'/w=='}").unwrap(), [2, 2, 0xff]);
+    assert_eq!(encode(&branches, "{'string':'a'}").unwrap(), [0, 2, b'a']);
+}
+
+#[test]
 fn json_that_fits_several_named_branches_is_refused() {
     let other = CREATED.replace("shop.", "other.");
     let with_default = |name: &str| {

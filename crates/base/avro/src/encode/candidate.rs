@@ -90,17 +90,18 @@ pub(super) fn candidates(
     candidates
 }
 
-/// The branch with this full name, or else those with this short name.
+/// The branch with this full name or keyword, or else those with this short name.
 fn branches_named(types: &Types, branches: &[TypeId], key: &str) -> Vec<usize> {
     let mut found = Vec::new();
     for (index, &id) in branches.iter().enumerate() {
-        let Some(declaration) = types[id].kind.declaration() else {
-            continue;
-        };
-        if declaration.name.full() == key {
+        let kind = &types[id].kind;
+        if kind.label() == key {
             return vec![index];
         }
-        if declaration.name.simple() == key {
+        if kind
+            .declaration()
+            .is_some_and(|declaration| declaration.name.simple() == key)
+        {
             found.push(index);
         }
     }
