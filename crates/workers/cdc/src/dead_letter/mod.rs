@@ -69,8 +69,8 @@ impl DeadLetters {
         let (topic, backlog) = self.topic.as_ref()?;
         (!backlog.is_empty()).then(|| {
             format!(
-                "some changes have no event, because they could not be written: read them and the reasons in topic {topic}, \
-                 and then delete that topic"
+                "some changes have no event, because they could not be written: read them and the reasons in topic {topic}. \
+                 Remove the cause, copy the rows again with `flotilla connector resnapshot`, and then delete that topic"
             )
         })
     }
