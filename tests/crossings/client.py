@@ -9,11 +9,11 @@ from .waiting import TIMEOUT_SECONDS
 
 
 class Refused(Exception):
-    """An error response of a node."""
+    """An error response of a node, or of its schema registry."""
 
     def __init__(self, request: str, problem: dict[str, Any]) -> None:
-        self.code: str = problem["code"]
-        self.detail: str = problem["detail"]
+        self.code: str = problem.get("code") or str(problem["error_code"])
+        self.detail: str = problem.get("detail") or problem["message"]
         super().__init__(f"{request}: {self.code}: {self.detail}")
 
 
@@ -46,7 +46,7 @@ class Client:
         all_headers = {"Authorization": f"Bearer {self.key}", "Content-Type": "application/json", **(headers or {})}
         connection = HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_SECONDS)
         try:
-            connection.request(method, path, None if body is None else json.dumps(body), all_headers)
+            connection.request(method, path, body if body is None or isinstance(body, bytes) else json.dumps(body), all_headers)
             response = connection.getresponse()
             document = json.loads(response.read() or "{}")
         finally:

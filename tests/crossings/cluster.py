@@ -23,7 +23,7 @@ class Node:
         self.number = number
         self.binary = binary
         self.data = directory / f"node-{number}"
-        self.ports = {name: free_port() for name in ("client", "peer", "http", "text", "kafka")}
+        self.ports = {name: free_port() for name in ("client", "peer", "http", "text", "kafka", "registry")}
         self.settings = {"node.id": str(number), "node.data_dir": str(self.data)}
         self.settings |= {f"listen.{name}": str(port) for name, port in self.ports.items()}
         self.process: subprocess.Popen[bytes] | None = None

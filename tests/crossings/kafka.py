@@ -1,6 +1,5 @@
 """The few requests of Kafka's protocol that keep a transaction open, which HTTP cannot do."""
 
-import json
 import socket
 import struct
 import time
@@ -31,7 +30,7 @@ VERSIONS = {Api.PRODUCE: 3, Api.SASL_HANDSHAKE: 1}
 class OpenTransaction:
     """A transaction with one record in the partition `index`. `ports` are those of all nodes."""
 
-    def __init__(self, ports: list[int], team: Client, transactional_id: str, topic: str, index: int, value: object) -> None:
+    def __init__(self, ports: list[int], team: Client, transactional_id: str, topic: str, index: int, value: bytes) -> None:
         self.ports = ports
         self.team = team
         self.id = string(transactional_id)
@@ -40,7 +39,7 @@ class OpenTransaction:
 
         partition = struct.pack(">i", 1) + string(topic) + struct.pack(">ii", 1, index)
         self._require(Api.ADD_PARTITIONS_TO_TXN, self.id + self.producer + partition, error_at=4 + len(partition))
-        records = sized(batch(self.producer, json.dumps(value).encode()))
+        records = sized(batch(self.producer, value))
         self._require(Api.PRODUCE, self.id + struct.pack(">hi", -1, 30_000) + partition + records, error_at=len(partition))
 
     def commit(self) -> str:

@@ -97,7 +97,10 @@ class Row(ABC):
         self.manager.patch(f"/v1/topics/{self.topic}", {"config": config})
 
     def write(self, name: str, padding: str = "") -> None:
-        self.producer.post(f"/publish/{self.topic}", {"name": name, "padding": padding}, self.headers())
+        self.producer.post(f"/publish/{self.topic}", self.encode({"name": name, "padding": padding}), self.headers())
+
+    def encode(self, value: object) -> bytes:
+        return json.dumps(value).encode()
 
     def try_write(self, name: str) -> None:
         with suppress(Refused):
@@ -109,7 +112,7 @@ class Row(ABC):
 
     def open_transaction(self, team: Client, transactional_id: str, name: str) -> OpenTransaction:
         ports = [node.ports["kafka"] for node in self.cluster.nodes]
-        return OpenTransaction(ports, team, transactional_id, self.topic, self.partition, {"name": name})
+        return OpenTransaction(ports, team, transactional_id, self.topic, self.partition, self.encode({"name": name}))
 
     def records(self, topic: str | None = None, *, uncommitted: bool = False) -> list[Any]:
         query = "?uncommitted=true" if uncommitted else ""

@@ -4,6 +4,7 @@ import json
 import secrets
 import time
 from contextlib import suppress
+from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
@@ -378,6 +379,58 @@ class Schemas(Row):
         return "no schema"
 
 
+class Subjects(Row):
+    """A subject with which the topic validates its values."""
+
+    title = "Subjects"
+    schema = '{"type":"object","required":["name"]}'
+    first_id_after_recovery = 1 << 24
+    first_id = 0
+    schema_id = 0
+
+    @property
+    def path(self) -> str:
+        return f"/subjects/{self.topic}-value"
+
+    @property
+    def registry(self) -> Client:
+        return replace(self.owner, port=self.cluster.nodes[0].ports["registry"])
+
+    def prepare(self) -> None:
+        self.register()
+        self.first_id = self.schema_id
+        self.write("a")
+
+    def recreate(self) -> None:
+        self.configure(value_validation=None)
+        self.registry.delete(self.path)
+        self.registry.delete(f"{self.path}?permanent=true")
+        self.register()
+
+    def observe(self) -> str:
+        if self.registry.get(f"/schemas/ids/{self.schema_id}")["schema"] != self.schema:
+            return "id has another schema"
+        outcome = "same id" if self.schema_id == self.first_id else "new id"
+        other = self.registry.post(f"/subjects/{self.name}_other-value/versions", {"schema": '"int"'})
+        if other["id"] > self.first_id_after_recovery:
+            outcome += ", skips ids"
+        try:
+            self.holder.post(f"/publish/{self.topic}", {"name": "plain"}, self.headers())
+        except Refused as refusal:
+            if refusal.code != "RECORD_INVALID":
+                raise
+            self.write("new")
+            return f"{outcome}, enforced"
+        return f"{outcome}, not enforced"
+
+    def register(self) -> None:
+        self.schema_id = self.registry.post(f"{self.path}/versions", {"schemaType": "JSON", "schema": self.schema})["id"]
+        self.configure(value_validation="full")
+
+    def encode(self, value: object) -> bytes:
+        return bytes(1) + self.schema_id.to_bytes(4, "big") + super().encode(value)
+
+
 class Quotas(Row):
     """Two large records of a team with a storage quota. The teams are its own, so that other rows do not count."""
 
@@ -480,6 +533,7 @@ ROWS: list[type[Row]] = [
     Transactions,
     MessageIds,
     Schemas,
+    Subjects,
     Quotas,
     Tiered,
     Rules,

@@ -23,6 +23,7 @@ mod reference_pages;
 mod releases;
 mod security;
 mod services;
+mod subjects;
 mod support;
 mod text;
 mod topics;

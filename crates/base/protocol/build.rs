@@ -10,7 +10,7 @@ use prost_build::{Method, Service, ServiceGenerator};
 const PACKAGED_ROOT: &str = "proto";
 /// For clones without symbolic links.
 const REPOSITORY_ROOT: &str = "../../../proto";
-const FILES: [&str; 37] = [
+const FILES: [&str; 38] = [
     "flotilla/v1/errors.proto",
     "flotilla/v1/metadata.proto",
     "flotilla/v1/records.proto",
@@ -21,6 +21,7 @@ const FILES: [&str; 37] = [
     "flotilla/v1/groups.proto",
     "flotilla/v1/jobs.proto",
     "flotilla/v1/schemas.proto",
+    "flotilla/v1/subjects.proto",
     "flotilla/v1/quotas.proto",
     "flotilla/v1/manifests.proto",
     "flotilla/v1/access.proto",
@@ -49,7 +50,7 @@ const FILES: [&str; 37] = [
     "flotilla/internal/v1/schedule.proto",
     "flotilla/internal/v1/transactions.proto",
 ];
-const PUBLIC_FILES: usize = 24;
+const PUBLIC_FILES: usize = 25;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);

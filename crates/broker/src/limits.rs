@@ -119,3 +119,18 @@ pub(crate) const QUOTA_CALL_DELAY_MS_MAX: u64 = 1_000;
 
 /// Maximum memory of a node for reads from the archive, in bytes, and the same for writes. Each is at most 1/16 of its limit.
 pub(crate) const ARCHIVE_MEMORY_BYTES_MAX: usize = 128 << 20;
+
+/// Maximum size of a schema in the registry, in bytes.
+pub(crate) const SUBJECT_SCHEMA_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of references of one schema.
+pub(crate) const SUBJECT_REFERENCES_MAX: usize = 100;
+/// Maximum length of the name of a reference, in bytes.
+pub(crate) const SUBJECT_REFERENCE_NAME_BYTES_MAX: usize = 1_024;
+/// Maximum length of a chain of references.
+pub(crate) const SUBJECT_REFERENCE_DEPTH_MAX: usize = 16;
+/// Maximum number of schemas that one schema refers to, directly or not.
+pub(crate) const SUBJECT_DEPENDENCIES_MAX: usize = 1_000;
+/// Maximum size of the schemas that one schema refers to, directly or not, in bytes.
+pub(crate) const SUBJECT_DEPENDENCIES_BYTES_MAX: usize = 4 << 20;
+/// Memory for parsed schemas of the registry on a node, in bytes.
+pub(crate) const COMPILED_SCHEMAS_BYTES_MAX: usize = 64 << 20;

@@ -106,6 +106,7 @@ const SERVICES: &[Registration] = services! { |api|
     Clients: v1::jobs_calls => api.jobs.clone();
     Clients: v1::cluster_admin_calls => api.cluster.clone();
     Clients: v1::schema_admin_calls => Arc::new(SchemaService::new(api.node.clone()));
+    Clients: v1::subjects_calls => api.subjects.clone();
     Clients: v1::quotas_calls => Arc::new(QuotaService::new(api.node.clone()));
     Clients: v1::archive_calls => api.archive.clone();
     Clients: v1::backups_calls => api.backups.clone();

@@ -2,6 +2,7 @@
 //!
 //! This crate does no I/O. The settings of a node are in `crates/tools/server`.
 
+mod decoding;
 mod delivery_mode;
 mod delivery_options;
 mod delivery_order;
@@ -12,8 +13,11 @@ mod key_table;
 pub mod limits;
 mod local_retention;
 mod message_format;
+#[doc(hidden)]
+pub mod optional_settings;
 mod quota;
 mod retry_policy;
+mod schema_validation;
 mod spelling;
 mod subscription_config;
 mod subscription_secret;
@@ -25,6 +29,7 @@ mod topic_profile;
 pub mod topic_spelling;
 pub mod units;
 
+pub use decoding::Decoding;
 pub use delivery_mode::DeliveryMode;
 pub use delivery_options::DeliveryOptions;
 pub use delivery_order::DeliveryOrder;
@@ -35,6 +40,7 @@ pub use local_retention::LocalRetention;
 pub use message_format::MessageFormat;
 pub use quota::{QuotaError, QuotaKind, QuotaLimits, QuotaSubject};
 pub use retry_policy::RetryPolicy;
+pub use schema_validation::{SchemaValidation, ValidationLevel};
 pub use spelling::SpellingError;
 pub use subscription_config::{SubscriptionConfig, SubscriptionConfigError};
 pub use subscription_secret::SubscriptionSecret;

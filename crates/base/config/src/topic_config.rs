@@ -137,7 +137,7 @@ impl Visibility {
 /// Why a topic configuration is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TopicConfigError {
-    #[error("{key:?} is not a topic configuration key: use one of {}, local_retention_bytes, local_retention_ms", TopicConfig::KEYS.join(", "))]
+    #[error("{key:?} is not a topic configuration key: use one of {}, local_retention_bytes, local_retention_ms, key_validation, value_validation", TopicConfig::KEYS.join(", "))]
     UnknownKey { key: String },
     #[error("invalid value {value:?} for {key}: expected {expected}")]
     Value {

@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 
 use crate::spelling::{self, MILLIS, SpellingError, has_unit};
 use crate::units::{UnitError, parse_bytes, parse_duration, whole_number};
-use crate::{KafkaSetting, LocalRetention, TopicConfig};
+use crate::{KafkaSetting, TopicConfig, optional_settings};
 
 const FOREVER: &str = "forever";
 const UNLIMITED: &str = "-1";
 
 /// The keys of Flotilla's own settings.
 pub fn own_keys() -> impl Iterator<Item = &'static str> + Clone {
-    TopicConfig::KEYS.into_iter().chain(LocalRetention::KEYS)
+    TopicConfig::KEYS
+        .into_iter()
+        .chain(optional_settings::keys())
 }
 
 /// The exact form of all settings.

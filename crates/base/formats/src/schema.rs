@@ -69,6 +69,14 @@ impl Schema {
         }
     }
 
+    /// Fails if a default of an Avro schema does not fit its field. Parsing allows that, because other registries have such schemas.
+    pub fn check_defaults(&self) -> Result<(), ParseError> {
+        match &self.0 {
+            Parsed::Avro(schema) => Ok(schema.check_defaults()?),
+            Parsed::Protobuf(_) | Parsed::Json(_) => Ok(()),
+        }
+    }
+
     /// An estimate, for caches.
     pub fn memory_bytes(&self) -> usize {
         match &self.0 {

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_config::{KafkaSetting, LocalRetention, SpellingError, TopicConfig, TopicConfigError};
-use flotilla_types::{ErrorCode, NameError};
+use flotilla_config::{
+    KafkaSetting, SpellingError, TopicConfig, TopicConfigError, optional_settings,
+};
+use flotilla_types::{ErrorCode, NameError, SubjectError};
 
 use crate::ApiError;
 
@@ -16,14 +18,16 @@ pub fn parse_config(entries: &BTreeMap<String, String>) -> Result<TopicConfig, T
     config.verify()
 }
 
-/// Like [`parse_config`], for requests that can also have Kafka's settings and those of tiered storage. These are checked,
+/// Like [`parse_config`], for requests that can also have Kafka's settings and the optional ones. These are checked,
 /// and left out of the result.
 pub fn parse_settings(entries: &BTreeMap<String, String>) -> Result<TopicConfig, TopicConfigError> {
     let mut config = TopicConfig::default();
     for (key, value) in entries {
         match KafkaSetting::stored_as(key) {
             Some(setting) => drop(setting.parse(value)?),
-            None if LocalRetention::is_key(key) => drop(LocalRetention::parse_value(key, value)?),
+            None if optional_settings::is_key(key) => {
+                optional_settings::parse_value(key, value)?;
+            }
             None => config.set(key, value)?,
         }
     }
@@ -50,6 +54,12 @@ impl From<TopicConfigError> for ApiError {
 impl From<SpellingError> for ApiError {
     fn from(error: SpellingError) -> Self {
         Self::new(ErrorCode::ConfigInvalid, error.to_string())
+    }
+}
+
+impl From<SubjectError> for ApiError {
+    fn from(error: SubjectError) -> Self {
+        Self::new(ErrorCode::InvalidArgument, error.to_string())
     }
 }
 

@@ -21,6 +21,7 @@ mod names;
 mod principal;
 mod schema_compatibility;
 mod source_position;
+mod subject;
 mod time;
 
 pub use caller_credentials::{CallerCredentials, CertificateIdentity, bearer};
@@ -44,4 +45,8 @@ pub use names::{
 pub use principal::{Principal, PrincipalError, PrincipalKind};
 pub use schema_compatibility::{SchemaCompatibility, SchemaCompatibilityError};
 pub use source_position::{SourcePosition, SourcePositionError};
+pub use subject::{
+    CompatibilityLevel, SchemaGuid, SchemaId, SchemaType, SubjectError,
+    SubjectMode, SubjectName,
+};
 pub use time::Timestamp;

@@ -57,5 +57,8 @@ pub const MANIFEST_TOPICS_MAX: usize = 200_000;
 /// Maximum length of a filter expression, in bytes.
 pub const FILTER_BYTES_MAX: usize = 2_000;
 
+/// Maximum length of the name of a subject, in bytes. Every topic name fits, with its suffix.
+pub const SUBJECT_NAME_BYTES_MAX: usize = 512;
+
 const _: () = assert!(NAME_BYTES_MAX <= PRINCIPAL_NAME_BYTES_MAX);
 const _: () = assert!(RECORD_BYTES_DEFAULT <= RECORD_BYTES_MAX);

@@ -1,12 +1,13 @@
 //! The gRPC services. Each owns its state, and its constructor names the other services that it needs.
 //!
 //! The request type of each call implements [`Call`](crate::core::call::Call), which declares its access rule, its audit entry
-//! and its route. `kafka_messages`, `sessions`, `stored_work` and `work` are not services: several services share them.
+//! and its route. `compiled_schemas`, `kafka_messages`, `sessions`, `stored_work` and `work` are not services: several services share them.
 
 pub(crate) mod access;
 pub(crate) mod archive;
 pub(crate) mod backups;
 pub(crate) mod cluster;
+mod compiled_schemas;
 pub(crate) mod connectors;
 mod dead_letters;
 pub(crate) mod groups;
@@ -30,6 +31,7 @@ pub(crate) mod sessions;
 pub(crate) mod share_groups;
 mod share_settings;
 pub(crate) mod stored_work;
+pub(crate) mod subjects;
 pub(crate) mod subscriptions;
 pub(crate) mod topics;
 pub(crate) mod transactions;
@@ -41,6 +43,7 @@ use std::sync::Arc;
 use self::archive::ArchiveService;
 use self::backups::BackupService;
 use self::cluster::ClusterService;
+use self::compiled_schemas::CompiledSchemas;
 use self::groups::GroupService;
 use self::jobs::JobService;
 use self::metadata::MetadataService;
@@ -50,6 +53,7 @@ use self::scheduled::ScheduledService;
 use self::services::{MessageService, RegistryService};
 use self::sessions::Sessions;
 use self::share_groups::ShareGroupService;
+use self::subjects::SubjectService;
 use self::transactions::TransactionService;
 use crate::core::node::Node;
 
@@ -69,6 +73,7 @@ pub(crate) struct Api {
     pub(crate) registry: Arc<RegistryService>,
     pub(crate) scheduled: Arc<ScheduledService>,
     pub(crate) share_groups: Arc<ShareGroupService>,
+    pub(crate) subjects: Arc<SubjectService>,
     pub(crate) transactions: Arc<TransactionService>,
 }
 
@@ -77,7 +82,8 @@ impl Api {
         let sessions = Arc::new(Sessions::default());
         let metadata = Arc::new(MetadataService::new(node.clone()));
         let transactions = TransactionService::new(node.clone(), metadata.clone());
-        let produce = ProduceService::new(node.clone(), transactions.clone());
+        let schemas = Arc::new(CompiledSchemas::default());
+        let produce = ProduceService::new(node.clone(), transactions.clone(), schemas.clone());
         let groups = Arc::new(GroupService::new(node.clone(), sessions.clone()));
         let jobs = Arc::new(JobService::new(node.clone(), sessions.clone()));
         let registry = Arc::new(RegistryService::new(node.clone(), sessions.clone()));
@@ -96,6 +102,7 @@ impl Api {
             queues: Arc::new(QueueService::new(node.clone())),
             scheduled: Arc::new(scheduled),
             share_groups: Arc::new(ShareGroupService::new(node.clone(), groups.clone())),
+            subjects: Arc::new(SubjectService::new(node.clone(), schemas)),
             node,
             sessions,
             groups,

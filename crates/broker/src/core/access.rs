@@ -5,10 +5,12 @@
 
 use flotilla_config::TopicConfig;
 use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
-use flotilla_protocol::{ApiError, ErrorReason};
+use flotilla_protocol::{ApiError, ErrorReason, group_names};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, MetadataState, Work};
-use flotilla_types::{ErrorCode, KeyName, Principal, PrincipalKind, RaftGroupId};
+use flotilla_types::{
+    ErrorCode, KeyName, Principal, PrincipalKind, RaftGroupId, SubjectName, TopicName,
+};
 
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -115,6 +117,22 @@ impl Node {
             || self.deletable_service(caller, action, resource).is_some()
             || internal_access::is_shown_with_cluster(self, caller, action, resource)
             || self.is_shown_as_job(caller, action, resource)
+            || self
+                .allowed_topic_of_subject(caller, action, resource)
+                .is_some()
+    }
+
+    /// The topic from whose rules the caller has this right to one of its subjects.
+    pub(crate) fn allowed_topic_of_subject(
+        &self,
+        caller: &Principal,
+        action: AccessAction,
+        resource: Resource<'_>,
+    ) -> Option<TopicName> {
+        let is_possible = resource.kind().takes(action);
+        topic_of_subject(resource).filter(|topic| {
+            is_possible && self.may(caller, action, Resource::Topic(topic.as_str()))
+        })
     }
 
     /// Earlier releases have named a connector `job:NAME`, and rules with that name still show it.
@@ -264,6 +282,9 @@ impl Node {
                 "only an administrator can do that".to_owned()
             }
             None if resource.is_internal() => internal_access::NOT_NAMED.to_owned(),
+            None if let Some(topic) = topic_of_subject(resource) => {
+                format!("no access rule allows it, or to {action} topic:{topic}")
+            }
             None => "no access rule allows it".to_owned(),
         }
     }
@@ -292,6 +313,15 @@ fn deletes_more(old: &TopicConfig, new: &TopicConfig) -> bool {
     is_lower(TopicConfig::retention_ms)
         || is_lower(TopicConfig::retention_bytes)
         || (new.cleanup_policy.compacts() && compacts_sooner)
+}
+
+fn topic_of_subject(resource: Resource<'_>) -> Option<TopicName> {
+    let Resource::Subject(escaped) = resource else {
+        return None;
+    };
+    SubjectName::parse(&group_names::unescape(escaped))
+        .ok()?
+        .topic()
 }
 
 /// Compares without scopes and claims.

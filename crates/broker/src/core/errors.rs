@@ -4,7 +4,7 @@ use flotilla_config::QuotaKind;
 use flotilla_protocol::{ApiError, ErrorReason, OffsetRange};
 use flotilla_raft::{AppendError, ProposeError, ReadError};
 use flotilla_state::groups::{GroupRejection, JobRejection};
-use flotilla_state::metadata::{MetadataRejection, PlanError, WorkKind};
+use flotilla_state::metadata::{MetadataRejection, PlanError, SubjectRejection, WorkKind};
 use flotilla_state::partition::Rejection;
 use flotilla_types::{
     ErrorCode, FencingToken, GroupId, JobName, MemberId, NodeId, PartitionIndex, TopicId, TopicName,
@@ -20,6 +20,24 @@ pub(crate) fn shortened(message: &str) -> String {
         "" => message.to_owned(),
         _ => format!("{}…", &message[..end]),
     }
+}
+
+/// Its message already says what to do.
+pub(crate) fn from_subject_rejection(rejection: &SubjectRejection) -> ApiError {
+    use SubjectRejection as Rejection;
+    let error = ApiError::new(rejection.code(), rejection.to_string());
+    let reason = match rejection {
+        Rejection::Changed { .. } | Rejection::Restoring => return error,
+        Rejection::UnknownSubject { .. } => ErrorReason::SubjectNotFound,
+        Rejection::UnknownVersion { .. } => ErrorReason::VersionNotFound,
+        Rejection::SubjectSoftDeleted { .. } => ErrorReason::SubjectSoftDeleted,
+        Rejection::SubjectNotSoftDeleted { .. } => ErrorReason::SubjectNotSoftDeleted,
+        Rejection::VersionSoftDeleted { .. } => ErrorReason::VersionSoftDeleted,
+        Rejection::VersionNotSoftDeleted { .. } => ErrorReason::VersionNotSoftDeleted,
+        Rejection::Referenced { .. } => ErrorReason::VersionReferenced,
+        _ => ErrorReason::NotPermittedForSubject,
+    };
+    error.with_reason(reason)
 }
 
 /// Adds the name of the affected topic to an error.
@@ -148,6 +166,7 @@ pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError
         MetadataRejection::ConfigInvalid(error) => {
             return ApiError::new(rejection.code(), error.to_string());
         }
+        MetadataRejection::Subjects(rejection) => return from_subject_rejection(rejection),
         MetadataRejection::PartitionQuota { .. } => {
             let message =
                 format!("{rejection}: delete topics, or ask an administrator to raise the quota");

@@ -130,6 +130,7 @@ fn subject_of(state: &MetadataState, command: &MetadataCommand) -> Subject {
         | Command::AddPartitions { .. }
         | Command::DeleteTopic { .. }
         | Command::RegisterSchema { .. }
+        | Command::Subjects(_)
         | Command::Together { .. }
         | Command::Part(_)
         | Command::Work(_)

@@ -80,8 +80,14 @@ pub const COORDINATOR_ENDED_PRODUCERS_MAX: usize = 10_000;
 
 /// Maximum number of versions of one topic's schema.
 pub const SCHEMA_VERSIONS_MAX: usize = 100;
-/// Maximum total size of all schema versions in a cluster, in bytes.
+/// Maximum total size of the schemas of all topics and subjects in a cluster, in bytes.
 pub const CLUSTER_SCHEMA_BYTES_MAX: usize = 64 << 20;
+/// Maximum size of the subjects and schemas that one principal has registered, in bytes. Administrators have no such limit.
+pub const PRINCIPAL_SCHEMA_BYTES_MAX: usize = 16 << 20;
+/// Maximum number of versions of a subject, with the softly deleted ones.
+pub const SUBJECT_VERSIONS_MAX: usize = 10_000;
+/// Greatest number of a version of a subject. Clients keep it in a signed integer.
+pub const SUBJECT_VERSION_NUMBER_MAX: u32 = i32::MAX as u32;
 
 /// Maximum number of log entries among which a large change of the metadata is divided.
 pub const TRANSACTION_PARTS_MAX: usize = 48;

@@ -59,6 +59,11 @@ impl<K: Clone + Ord, V: Clone, S> SharedMap<K, V, S> {
         self.entries().map(|(_, value)| &**value)
     }
 
+    /// In the order of their keys.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+        self.entries().map(|(key, value)| (key, &**value))
+    }
+
     /// Copies every value that another map shares.
     pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         let entries = self.chunks.iter_mut().flat_map(entries_mut);
@@ -172,6 +177,12 @@ impl<K, V, S> Chunk<K, V, S> {
 impl<K: Clone, V, S> Clone for Chunk<K, V, S> {
     fn clone(&self) -> Self {
         Self::new(self.entries.clone())
+    }
+}
+
+impl<K: Clone + Ord, V: Clone, S> Default for SharedMap<K, V, S> {
+    fn default() -> Self {
+        Self::new()
     }
 }
 

@@ -142,7 +142,7 @@ pub use transactions::{Committed, Transaction, Transactions};
 pub use flotilla_batch::{Compression, Header};
 pub use flotilla_config::TopicConfig;
 pub use flotilla_config::{
-    ClientAuthentication, DeliveryMode, DeliveryOptions, DeliveryOrder, EndpointOptions,
+    ClientAuthentication, Decoding, DeliveryMode, DeliveryOptions, DeliveryOrder, EndpointOptions,
     FixedHeader, HeaderEncoding, MessageFormat, RetryPolicy, SubscriptionConfig,
     SubscriptionSecret, SubscriptionSettings, SubscriptionSettingsError,
 };

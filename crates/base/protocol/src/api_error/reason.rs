@@ -35,6 +35,24 @@ pub enum ErrorReason {
     ClusterStandby,
     /// With `Overloaded`: too many calls wait for the messages of a queue. The client does not retry, which would add to them.
     TooManyReceivers,
+    /// With `UnknownSchema`: the registry has no such subject.
+    SubjectNotFound,
+    /// With `UnknownSchema`: the subject has no such version.
+    VersionNotFound,
+    /// With `UnknownSchema`: the registry has no schema with this id, or the subject does not have this schema.
+    SchemaNotFound,
+    /// With `UnknownSchema`: the subject is already softly deleted.
+    SubjectSoftDeleted,
+    /// With `UnknownSchema`: the subject must be deleted softly before it is deleted permanently.
+    SubjectNotSoftDeleted,
+    /// With `UnknownSchema`: the version is already softly deleted.
+    VersionSoftDeleted,
+    /// With `UnknownSchema`: the version must be deleted softly before it is deleted permanently.
+    VersionNotSoftDeleted,
+    /// With `InvalidArgument`: the mode of the subject, its use or the meaning of an id forbids the change.
+    NotPermittedForSubject,
+    /// With `InvalidArgument`: another schema refers to the version that would be deleted.
+    VersionReferenced,
 }
 
 impl ErrorReason {
@@ -54,6 +72,15 @@ impl ErrorReason {
         Self::ClusterRetired,
         Self::ClusterStandby,
         Self::TooManyReceivers,
+        Self::SubjectNotFound,
+        Self::VersionNotFound,
+        Self::SchemaNotFound,
+        Self::SubjectSoftDeleted,
+        Self::SubjectNotSoftDeleted,
+        Self::VersionSoftDeleted,
+        Self::VersionNotSoftDeleted,
+        Self::NotPermittedForSubject,
+        Self::VersionReferenced,
     ];
 
     /// The reason as text, as sent and printed.
@@ -74,6 +101,15 @@ impl ErrorReason {
             Self::ClusterRetired => "CLUSTER_RETIRED",
             Self::ClusterStandby => "CLUSTER_STANDBY",
             Self::TooManyReceivers => "TOO_MANY_RECEIVERS",
+            Self::SubjectNotFound => "SUBJECT_NOT_FOUND",
+            Self::VersionNotFound => "VERSION_NOT_FOUND",
+            Self::SchemaNotFound => "SCHEMA_NOT_FOUND",
+            Self::SubjectSoftDeleted => "SUBJECT_SOFT_DELETED",
+            Self::SubjectNotSoftDeleted => "SUBJECT_NOT_SOFT_DELETED",
+            Self::VersionSoftDeleted => "VERSION_SOFT_DELETED",
+            Self::VersionNotSoftDeleted => "VERSION_NOT_SOFT_DELETED",
+            Self::NotPermittedForSubject => "NOT_PERMITTED_FOR_SUBJECT",
+            Self::VersionReferenced => "VERSION_REFERENCED",
         }
     }
 

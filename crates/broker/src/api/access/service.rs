@@ -111,6 +111,15 @@ impl AccessService {
             _ if self.node.is_shown_as_job(&principal, action, resource) => {
                 (None, "it may describe the job with this name".to_owned())
             }
+            _ if let Some(topic) = self
+                .node
+                .allowed_topic_of_subject(&principal, action, resource) =>
+            {
+                (
+                    None,
+                    format!("it may {action} topic:{topic}, to which the subject belongs"),
+                )
+            }
             _ if let Some(service) = self.node.owned_service(&principal, action, resource) => (
                 None,
                 format!("it may own service:{service}, whose instances need this"),

@@ -97,6 +97,9 @@ pub(crate) fn begin_restore<'a>(
         let saved = restore
             .saved()
             .map_err(|rejection| errors::from_metadata_rejection(&rejection))?;
+        if saved.uses_subjects() {
+            node.require_subjects().await?;
+        }
         let mut plan = plan(node, request, &saved, promoting);
         if restore
             .plan()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_secrets::{UnsealError, is_sealed};
 use flotilla_state::metadata::{MetadataState, RestorePlan, RestoreScope, WorkKind};
-use flotilla_types::TopicId;
+use flotilla_types::{SubjectName, TopicId};
 
 use crate::api::stored_work::is_deleted;
 use crate::core::node::Node;
@@ -19,6 +19,7 @@ pub(super) fn all(
 ) -> Vec<String> {
     let mut warnings = topic_warnings(saved, plan, taken_at_ms);
     warnings.extend(access_warnings(saved, after, plan.scope));
+    warnings.extend(missing_subjects(saved, after));
     warnings.extend(added_rules(&node.state(), after, plan.scope));
     if plan.source.is_none_or(|source| source.promotion.is_none()) {
         warnings.extend(work_warnings(node, saved, plan.scope));
@@ -57,6 +58,21 @@ fn topic_warnings(saved: &MetadataState, plan: &RestorePlan, taken_at_ms: i64) -
     .into_iter()
     .flatten()
     .collect()
+}
+
+/// Those of the topics that stay in the backup are not needed.
+fn missing_subjects(saved: &MetadataState, after: &MetadataState) -> Option<String> {
+    let missing = after.subjects().subjects_missing_from(saved.subjects());
+    let of_no_topic = |name: &&SubjectName| {
+        name.topic()
+            .is_none_or(|topic| saved.topic_named(&topic).is_none())
+    };
+    let names: Vec<_> = missing
+        .filter(of_no_topic)
+        .map(ToString::to_string)
+        .collect();
+    let text = "these subjects are not restored, so records with their ids cannot be decoded, or get another schema";
+    warning(text, &names)
 }
 
 fn access_warnings(

@@ -1,7 +1,7 @@
 //! Converts the cluster's topics, subscriptions and connectors, and plans, to API messages.
 
 use flotilla_cdc_config::shown;
-use flotilla_config::{LocalRetention, TopicConfig};
+use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::topic_change::Kind;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{MetadataState, Topic, Work, WorkId, WorkKind};
@@ -65,7 +65,7 @@ pub(super) fn write_manifest(state: &MetadataState) -> Result<v1::Manifest, ApiE
             replication_factor: Some(topic.replication_factor),
             config: different
                 .map(|((key, value), _)| (key.to_owned(), value))
-                .chain(LocalRetention::entries(&topic.kafka_settings))
+                .chain(topic.optional_settings())
                 .collect(),
             schema: topic.schemas.last().map(|latest| latest.text.to_string()),
         }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use flotilla_cdc_config::TopicPatterns;
-use flotilla_config::{LocalRetention, TopicConfig};
+use flotilla_config::{TopicConfig, optional_settings};
 use flotilla_protocol::ApiError;
 use flotilla_secrets::SecretKeys;
 use flotilla_state::metadata::{
@@ -243,7 +243,7 @@ fn create(name: &TopicName, wanted: &WantedTopic, rules: &Rules<'_>) -> Result<S
         .into_iter()
         .filter(|(key, _)| wanted.named_keys.contains(*key))
         .map(|(key, value)| (key.to_owned(), value));
-    let config: Vec<_> = config.chain(wanted.local_retention.clone()).collect();
+    let config: Vec<_> = config.chain(wanted.optional_settings.clone()).collect();
     let mut fields: Vec<_> = config
         .iter()
         .map(|(key, value)| field(key.clone(), None, Some(value.clone())))
@@ -294,7 +294,7 @@ fn update(
     }
     let mut commands = Vec::new();
     let mut config = changed_config(&topic.config, &wanted.config);
-    config.extend(changed_local_retention(topic, wanted));
+    config.extend(changed_optional_settings(topic, wanted));
     if !config.is_empty() {
         let set = config
             .iter()
@@ -360,18 +360,16 @@ fn changed_config(before: &TopicConfig, after: &TopicConfig) -> Vec<Field> {
         .collect()
 }
 
-fn changed_local_retention(topic: &Topic, wanted: &WantedTopic) -> impl Iterator<Item = Field> {
-    let mut before = LocalRetention::entries(&topic.kafka_settings);
-    let fields = LocalRetention::KEYS.map(|key| {
+fn changed_optional_settings(topic: &Topic, wanted: &WantedTopic) -> impl Iterator<Item = Field> {
+    let mut before = topic.optional_settings();
+    let fields = optional_settings::keys().map(move |key| {
         field(
             key,
             before.remove(key),
-            wanted.local_retention.get(key).cloned(),
+            wanted.optional_settings.get(key).cloned(),
         )
     });
-    fields
-        .into_iter()
-        .filter(|field| field.before != field.after)
+    fields.filter(|field| field.before != field.after)
 }
 
 fn version_text(version: u32) -> String {

@@ -147,7 +147,7 @@ impl ManifestService {
                 .and_then(Topic::local_retention)
                 .is_none()
             {
-                check_tiering(&self.node, name, &topic.local_retention).await?;
+                check_tiering(&self.node, name, &topic.optional_settings).await?;
             }
         }
         Ok(())

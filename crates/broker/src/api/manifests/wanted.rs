@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_cdc_config::{Generation, Properties};
 use flotilla_config::{
-    LocalRetention, QuotaLimits, QuotaSubject, SubscriptionSettings, TopicConfig,
+    QuotaLimits, QuotaSubject, SubscriptionSettings, TopicConfig, optional_settings,
 };
 use flotilla_config::{subscription_spelling, topic_spelling};
 use flotilla_protocol::topics::parse_config;
@@ -40,8 +40,8 @@ pub(super) struct WantedTopic {
     /// The complete configuration: keys that the manifest does not name have their default.
     pub(super) config: TopicConfig,
     pub(super) named_keys: BTreeSet<String>,
-    /// Those of [`LocalRetention::KEYS`] that the manifest names. Without them, the topic is not tiered.
-    pub(super) local_retention: BTreeMap<String, String>,
+    /// Those of the [`optional_settings`] that the manifest turns on. The others are off.
+    pub(super) optional_settings: BTreeMap<String, String>,
     pub(super) schema: Option<Arc<str>>,
 }
 
@@ -102,10 +102,12 @@ impl Wanted {
 impl WantedTopic {
     fn read(mut spec: v1::TopicSpec) -> Result<Self, ApiError> {
         spec.config = topic_spelling::exact_settings(&spec.config)?;
-        let mut local_retention = BTreeMap::new();
-        for key in LocalRetention::KEYS {
-            if let Some(value) = spec.config.remove(key) {
-                local_retention.insert(key.to_owned(), LocalRetention::parse_value(key, &value)?);
+        let mut optional = BTreeMap::new();
+        for key in optional_settings::keys() {
+            if let Some(value) = spec.config.remove(key)
+                && let Some(value) = optional_settings::parse_value(key, &value)?
+            {
+                optional.insert(key.to_owned(), value);
             }
         }
         Ok(Self {
@@ -113,7 +115,7 @@ impl WantedTopic {
             replication_factor: spec.replication_factor,
             config: parse_config(&spec.config)?,
             named_keys: spec.config.into_keys().collect(),
-            local_retention,
+            optional_settings: optional,
             schema: spec.schema.map(Arc::from),
         })
     }

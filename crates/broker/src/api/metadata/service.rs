@@ -56,7 +56,7 @@ impl MetadataService {
                 id: topic.id.get(),
                 name,
                 error: None,
-                has_schema: !topic.schemas.is_empty(),
+                has_schema: !topic.schemas.is_empty() || topic.validation.is_on(),
                 partitions: partition_messages(&self.node, &topic, &leaders),
             },
             Err(error) => v1::TopicMetadata {

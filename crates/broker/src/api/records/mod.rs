@@ -30,9 +30,11 @@ mod relay;
 mod response;
 mod retry_gate;
 mod seconds_warning;
+mod subject_validation;
 mod submission;
 pub(crate) mod surplus_limit;
 mod unknown_producer;
+mod unvalidated;
 mod validation;
 
 pub(crate) use appending::LocalAppender;

@@ -23,6 +23,7 @@ use super::intake::Intake;
 use super::paced::{admit_call, throttle_ms};
 use super::submission::Submission;
 use super::validation::SchemasInForce;
+use crate::api::compiled_schemas::CompiledSchemas;
 use crate::api::transactions::TransactionService;
 use crate::core::call::{
     Access, ApiService, Audit, Call, Local, LocalCall, StreamingCall, dispatch_stream, route,
@@ -48,13 +49,17 @@ pub(crate) struct ProduceService {
 }
 
 impl ProduceService {
-    pub(crate) fn new(node: Arc<Node>, transactions: Arc<TransactionService>) -> Self {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        transactions: Arc<TransactionService>,
+        registered: Arc<CompiledSchemas>,
+    ) -> Self {
         let room = node.config.produce_bytes_in_flight_max;
         let room = room.clamp(GRPC_MESSAGE_BYTES_MAX, Semaphore::MAX_PERMITS);
         Self {
             node,
             room: Arc::new(Semaphore::new(room)),
-            schemas: Arc::default(),
+            schemas: Arc::new(SchemasInForce::new(registered)),
             transactions,
             round_robin: Arc::default(),
         }

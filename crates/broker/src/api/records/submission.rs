@@ -16,7 +16,8 @@ use flotilla_types::{MessageId, Offset, SourcePosition, Term, Timestamp};
 
 use super::appending::{BatchRules, Terms};
 use super::response::{RecordPlace, Stored};
-use super::validation::{SchemasInForce, Unvalidated, validate};
+use super::unvalidated::Unvalidated;
+use super::validation::SchemasInForce;
 use super::{payload, seconds_warning};
 use crate::core::errors;
 use crate::core::node::Node;
@@ -79,10 +80,12 @@ impl Submission {
         if let Payload::Positioned(_) = payload {
             node.require_support("source positions").await?;
         }
-        let schema = schemas.of_topic(node, located, share).await?;
+        let checks = schemas.of_topic(node, located, share).await?;
         let submission = Self::unpack(payload, &located.config, rules, now, share).await?;
-        if let Some(schema) = schema {
-            validate(&schema, submission.unvalidated(), share).await?;
+        if let Some(checks) = checks {
+            checks
+                .validate(node, submission.unvalidated(), share)
+                .await?;
         }
         let (Self::Batch(batch) | Self::Identified(_, batch) | Self::Positioned(batch, _)) =
             &submission;
@@ -133,8 +136,7 @@ impl Submission {
         match self {
             Self::Batch(batch) | Self::Positioned(batch, _) => Unvalidated::Batch(batch.clone()),
             Self::Identified(identified, _) => {
-                let records = identified.records.iter();
-                Unvalidated::Values(records.map(|record| record.value.clone()).collect())
+                Unvalidated::Plain(identified.records.as_slice().into())
             }
         }
     }

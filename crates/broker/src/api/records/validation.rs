@@ -1,4 +1,4 @@
-//! Validates records against the schema of their topic.
+//! Validates records against the JSON Schema of their topic, and has them checked against its subjects.
 //!
 //! The leader validates each record once, against the latest version of the schema that it knows. Records in
 //! the log are not validated again. A record without a value is a tombstone, and always valid.
@@ -7,15 +7,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_batch::{Compression, RecordBatch};
 use flotilla_compute::Share;
-use flotilla_config::Visibility;
-use flotilla_protocol::{ApiError, RefusedRecord};
+use flotilla_config::{ValidationLevel, Visibility};
+use flotilla_protocol::ApiError;
 use flotilla_schema::Schema;
-use flotilla_state::metadata::Topic;
+use flotilla_state::metadata::{MetadataState, Topic};
 use flotilla_types::{ErrorCode, TopicId, TopicName};
 use parking_lot::Mutex;
 
+use super::subject_validation::SubjectCheck;
+use super::unvalidated::{Refusals, Unvalidated};
+use crate::api::compiled_schemas::CompiledSchemas;
 use crate::core::compute::{compute, refuse_when_abandoned};
 use crate::core::errors;
 use crate::core::node::Node;
@@ -24,13 +26,17 @@ use crate::core::router::Located;
 /// Maximum cost of a validation that runs directly on the async runtime: the size of the records in bytes times
 /// the weight of the schema, which is the worst case.
 const INLINE_MAX: usize = 4 << 20;
-/// Longest list of the refused records of a request, in bytes of its messages.
-const REFUSED_BYTES_MAX: usize = 256 << 10;
 
 /// Compiled schemas of the topics to which records were produced.
-#[derive(Default)]
 pub(crate) struct SchemasInForce {
     compiled: Mutex<HashMap<TopicId, Compiled>>,
+    registered: Arc<CompiledSchemas>,
+}
+
+/// What the records of a request must satisfy.
+pub(super) struct Checks {
+    own_schema: Option<Arc<Schema>>,
+    subjects: Option<SubjectCheck>,
 }
 
 #[derive(Clone)]
@@ -40,28 +46,53 @@ struct Compiled {
 }
 
 impl SchemasInForce {
-    /// Returns the schema for new records of the topic, if there is one. Fails if the topic is public and has
-    /// no schema.
-    pub(crate) async fn of_topic(
+    pub(super) fn new(registered: Arc<CompiledSchemas>) -> Self {
+        Self {
+            compiled: Mutex::default(),
+            registered,
+        }
+    }
+
+    /// Returns the checks for new records of the topic, if there are any. Fails if the topic is public and does not check its
+    /// values.
+    pub(super) async fn of_topic(
         &self,
         node: &Node,
         located: &Located,
         share: &Share,
-    ) -> Result<Option<Arc<Schema>>, ApiError> {
+    ) -> Result<Option<Checks>, ApiError> {
         let state = node.state();
         let topic = state
             .topic(located.topic)
             .ok_or_else(|| errors::unknown_topic(&located.name))?;
-        if topic.schemas.is_empty() {
-            return match topic.config.visibility {
-                Visibility::Private => Ok(None),
-                Visibility::Public => Err(schema_required(&topic.name)),
-            };
+        let validation = topic.validation;
+        let mut own_schema = None;
+        if !topic.schemas.is_empty() {
+            own_schema = Some(self.own_schema(&state, topic, share).await?);
+        } else if topic.config.visibility == Visibility::Public
+            && validation.value == ValidationLevel::None
+        {
+            return Err(schema_required(&topic.name));
+        } else if !validation.is_on() {
+            return Ok(None);
         }
+        let subjects = || SubjectCheck::new(node, &self.registered, &topic.name, validation);
+        Ok(Some(Checks {
+            own_schema,
+            subjects: validation.is_on().then(subjects),
+        }))
+    }
+
+    async fn own_schema(
+        &self,
+        state: &MetadataState,
+        topic: &Topic,
+        share: &Share,
+    ) -> Result<Arc<Schema>, ApiError> {
         let version = topic.schema_version();
         let known = self.compiled.lock().get(&topic.id).cloned();
         if let Some(known) = known.filter(|known| known.version == version) {
-            return Ok(Some(known.schema));
+            return Ok(known.schema);
         }
         let schema = compile(topic, share).await?;
         let compiled = Compiled {
@@ -71,54 +102,39 @@ impl SchemasInForce {
         let mut known = self.compiled.lock();
         known.retain(|id, _| state.topic(*id).is_some());
         known.insert(topic.id, compiled);
-        Ok(Some(schema))
+        Ok(schema)
     }
 }
 
-/// Returns an error that describes the first invalid value and names the others.
-pub(crate) async fn validate(
-    schema: &Arc<Schema>,
-    unvalidated: Unvalidated,
-    share: &Share,
-) -> Result<(), ApiError> {
-    if unvalidated.cost(schema) <= INLINE_MAX {
-        return validate_all(schema, &unvalidated.into_values()?);
-    }
-    // Records are decompressed only when they have a place in the pool, which limits the memory.
-    let schema = schema.clone();
-    compute(share, move || {
-        validate_all(&schema, &unvalidated.into_values()?)
-    })
-    .await
-}
-
-/// Records to validate.
-pub(crate) enum Unvalidated {
-    Batch(RecordBatch),
-    Values(Vec<Option<Bytes>>),
-}
-
-impl Unvalidated {
-    /// Approximate worst-case cost of the validation.
-    fn cost(&self, schema: &Schema) -> usize {
-        let bytes = match self {
-            // The size is unknown until the batch is decompressed.
-            Self::Batch(batch) if batch.compression() != Compression::None => return usize::MAX,
-            Self::Batch(batch) => batch.len(),
-            Self::Values(values) => values.iter().flatten().map(Bytes::len).sum(),
-        };
-        bytes.saturating_mul(schema.weight())
-    }
-
-    fn into_values(self) -> Result<Vec<Option<Bytes>>, ApiError> {
-        match self {
-            Self::Batch(batch) => {
-                let records = batch.records()?.into_iter();
-                Ok(records.map(|record| record.value).collect())
-            }
-            Self::Values(values) => Ok(values),
+impl Checks {
+    /// Returns an error that describes the first invalid record and names the others.
+    pub(super) async fn validate(
+        self,
+        node: &Node,
+        unvalidated: Unvalidated,
+        share: &Share,
+    ) -> Result<(), ApiError> {
+        if let Some(subjects) = self.subjects {
+            // Boxed, because the future would otherwise enlarge that of every request.
+            Box::pin(subjects.validate(node, &unvalidated, share)).await?;
         }
+        let Some(schema) = self.own_schema else {
+            return Ok(());
+        };
+        if unvalidated.bytes().saturating_mul(schema.weight()) <= INLINE_MAX {
+            return validate_all(&schema, &values_of(&unvalidated)?);
+        }
+        // Records are decompressed only when they have a place in the pool, which limits the memory.
+        compute(share, move || {
+            validate_all(&schema, &values_of(&unvalidated)?)
+        })
+        .await
     }
+}
+
+fn values_of(unvalidated: &Unvalidated) -> Result<Vec<Option<Bytes>>, ApiError> {
+    let records = unvalidated.records()?.into_iter();
+    Ok(records.map(|record| record.value).collect())
 }
 
 async fn compile(topic: &Topic, share: &Share) -> Result<Arc<Schema>, ApiError> {
@@ -140,30 +156,21 @@ async fn compile(topic: &Topic, share: &Share) -> Result<Arc<Schema>, ApiError> 
 }
 
 fn validate_all(schema: &Schema, values: &[Option<Bytes>]) -> Result<(), ApiError> {
-    let mut first = None;
-    let mut refused = Vec::new();
-    let mut refused_bytes = 0;
+    let mut refusals = Refusals::new(values.len());
     for (position, value) in (0..).zip(values) {
         let Some(value) = value else { continue };
         refuse_when_abandoned()?;
         if let Err(violations) = schema.validate(value) {
-            let error = |which: &str| {
-                let message = format!("{which} does not match the topic's schema: {violations}");
-                ApiError::new(ErrorCode::RecordInvalid, message)
-            };
-            if values.len() == 1 {
-                return Err(error("the record"));
-            }
-            first.get_or_insert_with(|| error(&format!("record {position}")));
-            let message = error("the record").message;
-            refused_bytes += message.len();
-            refused.push(RefusedRecord { position, message });
-            if refused_bytes > REFUSED_BYTES_MAX {
-                break;
-            }
+            refusals.add(
+                position,
+                &format!("does not match the topic's schema: {violations}"),
+            );
+        }
+        if refusals.is_full() {
+            break;
         }
     }
-    first.map_or(Ok(()), |error| Err(error.with_refused_records(refused)))
+    refusals.into_result()
 }
 
 fn schema_required(name: &TopicName) -> ApiError {

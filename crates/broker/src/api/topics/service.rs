@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_config::CleanupPolicy;
 use flotilla_config::topic_spelling::{exact_key, exact_settings};
-use flotilla_config::{CleanupPolicy, LocalRetention};
 use flotilla_protocol::topics::{parse_settings, write_config};
 use flotilla_protocol::v1::topic_description::Result as Description;
 use flotilla_protocol::{ApiError, v1};
@@ -191,7 +191,7 @@ impl TopicService {
     fn message(&self, topic: &Topic, leaders: &Leaders) -> v1::Topic {
         let mut config = write_config(&topic.config);
         let mut others = topic.kafka_settings.clone();
-        others.extend(LocalRetention::entries(&topic.kafka_settings));
+        others.extend(topic.optional_settings());
         config.extend(others.clone());
         let explicit_keys = topic.explicit_keys().map(str::to_owned);
         v1::Topic {

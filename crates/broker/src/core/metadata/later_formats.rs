@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_config::{
-    DeliveryOptions, KafkaSetting, LocalRetention, SubscriptionSettings, TopicConfig, TopicProfile,
+    DeliveryOptions, KafkaSetting, LocalRetention, SchemaValidation, SubscriptionSettings,
+    TopicConfig, TopicProfile,
 };
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessRule, ResourceKind};
-use flotilla_state::metadata::{FormatLevel, MetadataCommand, Topic, WorkCommand, WorkKind};
+use flotilla_state::metadata::{
+    FormatLevel, MetadataCommand, ReplicaCommand, SubjectCommand, Topic, WorkCommand, WorkKind,
+};
 use flotilla_types::ErrorCode;
 use tokio::time::timeout;
 
@@ -22,6 +25,8 @@ pub(crate) const OWNERS_LEVEL: FormatLevel = FormatLevel::new(2);
 pub(crate) const PUSH_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(2);
 /// From this format level on, a subscription can be a queue.
 const QUEUES_LEVEL: FormatLevel = FormatLevel::new(3);
+/// From this format level on, a subscription can decode its records.
+const DECODING_LEVEL: FormatLevel = FormatLevel::new(3);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -70,6 +75,14 @@ impl Node {
     pub(crate) async fn require_queues(&self) -> Result<(), ApiError> {
         let required = self
             .require_level(QUEUES_LEVEL, "queues and share groups")
+            .await;
+        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    }
+
+    /// The same for the level of the schema registry.
+    pub(crate) async fn require_subjects(&self) -> Result<(), ApiError> {
+        let required = self
+            .require_level(SubjectCommand::LEVEL, "the schema registry")
             .await;
         required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
     }
@@ -136,11 +149,20 @@ impl Node {
             self.require_owners("rules for connectors, secrets and transactions")
                 .await?;
         }
+        if uses_subjects(command) {
+            self.require_subjects().await?;
+        }
         if has_denials(command) {
             self.require_owners("rules that deny").await?;
         }
         if subscription_key(command, |key| key == DeliveryOptions::MODE_KEY).is_some() {
             self.require_queues().await?;
+        }
+        if subscription_key(command, |key| key == DeliveryOptions::DECODE_KEY).is_some() {
+            let required = self
+                .require_level(DECODING_LEVEL, "decode of subscriptions")
+                .await;
+            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
         }
         if let Some(key) = subscription_key(command, SubscriptionSettings::is_later) {
             let feature = format!("{key} of subscriptions");
@@ -175,6 +197,30 @@ fn has_rules_for_owners(command: &MetadataCommand) -> bool {
             ResourceKind::Connector | ResourceKind::Secret | ResourceKind::Transaction
         )
     })
+}
+
+/// Whether the command needs the schema registry, or has a setting or a rule for it.
+fn uses_subjects(command: &MetadataCommand) -> bool {
+    let validates =
+        |set: &[(String, String)]| set.iter().any(|(key, _)| SchemaValidation::is_key(key));
+    match command {
+        MetadataCommand::Subjects(_) => true,
+        MetadataCommand::CreateTopic { config, .. }
+        | MetadataCommand::Replicas(ReplicaCommand::CreateTopic { config, .. }) => {
+            validates(config)
+        }
+        MetadataCommand::AlterTopic { set, unset, .. } => {
+            validates(set) || unset.iter().any(|key| SchemaValidation::is_key(key))
+        }
+        MetadataCommand::ChangeAccess { grant, revoke } => {
+            let mut rules = grant.iter().chain(revoke);
+            rules.any(|rule| rule.resource().kind() == ResourceKind::Subject)
+        }
+        MetadataCommand::Together { commands, .. } => commands.iter().any(uses_subjects),
+        MetadataCommand::Part(part) => part.commands.iter().any(uses_subjects),
+        MetadataCommand::OnBehalf(request) => uses_subjects(&request.command),
+        _ => false,
+    }
 }
 
 fn has_denials(command: &MetadataCommand) -> bool {

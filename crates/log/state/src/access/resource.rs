@@ -26,6 +26,8 @@ pub enum ResourceKind {
     Secret,
     /// A transactional id. From format level 2 on.
     Transaction,
+    /// A subject of the schema registry. From format level 3 on.
+    Subject,
 }
 
 /// A single resource.
@@ -38,6 +40,7 @@ pub enum Resource<'a> {
     Connector(&'a str),
     Secret(&'a str),
     Transaction(&'a str),
+    Subject(&'a str),
     Cluster,
     Access,
 }
@@ -55,7 +58,7 @@ pub struct ResourcePattern {
 pub enum ResourceError {
     #[error(
         "invalid resource: write topic:NAME, group:NAME, job:NAME, service:TYPE, connector:NAME, \
-         secret:NAME, transaction:ID, cluster or access"
+         secret:NAME, transaction:ID, subject:NAME, cluster or access"
     )]
     Unreadable,
     #[error(transparent)]
@@ -71,6 +74,7 @@ impl ResourceKind {
         Self::Connector,
         Self::Secret,
         Self::Transaction,
+        Self::Subject,
         Self::Cluster,
         Self::Access,
     ];
@@ -84,6 +88,7 @@ impl ResourceKind {
             Self::Connector => "connector",
             Self::Secret => "secret",
             Self::Transaction => "transaction",
+            Self::Subject => "subject",
             Self::Cluster => "cluster",
             Self::Access => "access",
         }
@@ -101,7 +106,8 @@ impl ResourceKind {
             | Self::Service
             | Self::Connector
             | Self::Secret
-            | Self::Transaction => true,
+            | Self::Transaction
+            | Self::Subject => true,
             Self::Cluster | Self::Access => false,
         }
     }
@@ -138,6 +144,11 @@ impl ResourceKind {
             ],
             Self::Secret => &[AccessAction::Use],
             Self::Transaction => &[AccessAction::Publish, AccessAction::Describe],
+            Self::Subject => &[
+                AccessAction::Publish,
+                AccessAction::Describe,
+                AccessAction::Alter,
+            ],
             Self::Cluster | Self::Access => &[AccessAction::Describe, AccessAction::Alter],
         }
     }
@@ -158,6 +169,7 @@ impl<'a> Resource<'a> {
             ResourceKind::Connector => Self::Connector(name),
             ResourceKind::Secret => Self::Secret(name),
             ResourceKind::Transaction => Self::Transaction(name),
+            ResourceKind::Subject => Self::Subject(name),
             ResourceKind::Cluster => Self::Cluster,
             ResourceKind::Access => Self::Access,
         }
@@ -180,8 +192,14 @@ impl<'a> Resource<'a> {
             Self::Job(name) => drop(JobName::parse(name)?),
             Self::Service(name) => drop(ServiceType::parse(name)?),
             Self::Connector(name) => drop(WorkName::parse(name)?),
-            Self::Secret("") | Self::Transaction("") => return Err(ResourceError::Unreadable),
-            Self::Secret(_) | Self::Transaction(_) | Self::Cluster | Self::Access => {}
+            Self::Secret("") | Self::Transaction("") | Self::Subject("") => {
+                return Err(ResourceError::Unreadable);
+            }
+            Self::Secret(_)
+            | Self::Transaction(_)
+            | Self::Subject(_)
+            | Self::Cluster
+            | Self::Access => {}
         }
         Ok(resource)
     }
@@ -195,6 +213,7 @@ impl<'a> Resource<'a> {
             Self::Connector(_) => ResourceKind::Connector,
             Self::Secret(_) => ResourceKind::Secret,
             Self::Transaction(_) => ResourceKind::Transaction,
+            Self::Subject(_) => ResourceKind::Subject,
             Self::Cluster => ResourceKind::Cluster,
             Self::Access => ResourceKind::Access,
         }
@@ -214,7 +233,8 @@ impl<'a> Resource<'a> {
             | Self::Service(name)
             | Self::Connector(name)
             | Self::Secret(name)
-            | Self::Transaction(name) => name,
+            | Self::Transaction(name)
+            | Self::Subject(name) => name,
             Self::Cluster | Self::Access => "",
         }
     }
@@ -291,7 +311,7 @@ impl ResourcePattern {
 
 fn spells(pattern: &NamePattern, resource: Resource<'_>, principal: &Principal) -> bool {
     match resource.kind() {
-        ResourceKind::Group | ResourceKind::Transaction => {
+        ResourceKind::Group | ResourceKind::Transaction | ResourceKind::Subject => {
             escaped_ids::matches(pattern, resource.name(), principal)
         }
         _ => pattern.matches(resource.name(), principal),

@@ -117,7 +117,8 @@ impl AccessRule {
     /// An id of a Kafka client with other characters is stored in an escaped form, in which `_` is escaped, too. Such a
     /// character must not take the id out of a denied prefix.
     fn spells_unescaped(&self, resource: Resource<'_>, principal: &Principal) -> bool {
-        let (Resource::Group(id) | Resource::Transaction(id)) = resource else {
+        let (Resource::Group(id) | Resource::Transaction(id) | Resource::Subject(id)) = resource
+        else {
             return false;
         };
         let id = id.replace("_5F", "_");

@@ -42,7 +42,7 @@ pub enum AccessRuleError {
     },
     #[error(
         "unknown resource {found:?}: write topic:NAME, group:NAME, job:NAME, service:TYPE, connector:NAME, \
-         secret:NAME, transaction:ID, cluster or access"
+         secret:NAME, transaction:ID, subject:NAME, cluster or access"
     )]
     UnknownKind { found: String },
     #[error("the name of the {kind} is missing: write {kind}:NAME, or {kind}:* for all")]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use flotilla_config::TopicConfig;
+use flotilla_config::{SchemaValidation, TopicConfig};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use flotilla_types::{
     FoundingId, Lineage, NodeAddresses, NodeId, ProducerId, RaftGroupId, Timestamp, TopicId,
@@ -88,6 +88,7 @@ impl MetadataState {
             MetadataCommand::KafkaAdmin(command) => self.apply_kafka_admin(command),
             MetadataCommand::Restore(command) => self.apply_restore(command),
             MetadataCommand::ArchiveInfo(command) => Ok(self.apply_archive_info(command)),
+            MetadataCommand::Subjects(command) => self.apply_subject_command(command),
             MetadataCommand::AddKey { key } => self.add_key(key),
             MetadataCommand::RemoveKey { name } => self.remove_key(name),
             MetadataCommand::RaiseFormatLevel { level, founding } => {
@@ -250,6 +251,7 @@ impl MetadataState {
             creator: None,
             predecessors: Vec::new(),
             schemas: Vec::new(),
+            validation: SchemaValidation::default(),
             is_internal,
         };
         topic.configure(config, &[], self.format_level)?;
@@ -364,7 +366,8 @@ impl MetadataState {
         if topic.schemas.len() >= SCHEMA_VERSIONS_MAX {
             return Err(MetadataRejection::TooManySchemas { name: name.clone() });
         }
-        let bytes = self.totals().schema_bytes + schema.len();
+        Topic::refuse_two_schemas(topic.validation, true)?;
+        let bytes = self.totals().schema_bytes + self.subjects.bytes() + schema.len();
         if bytes > CLUSTER_SCHEMA_BYTES_MAX {
             return Err(MetadataRejection::SchemasTooLarge { bytes });
         }

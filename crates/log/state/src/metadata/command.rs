@@ -11,7 +11,9 @@ use super::kafka_admin::KafkaAdminCommand;
 use super::quotas::{OnBehalf, QuotaUpdate};
 use super::replicas::ReplicaCommand;
 use super::work::WorkCommand;
-use super::{ArchiveInfoCommand, FormatLevel, NodeDuty, RestoreCommand, TransactionPart};
+use super::{
+    ArchiveInfoCommand, FormatLevel, NodeDuty, RestoreCommand, SubjectCommand, TransactionPart,
+};
 use crate::access::{AccessKey, AccessRule};
 use crate::{DecodeError, wire};
 
@@ -131,6 +133,8 @@ pub enum MetadataCommand {
     Restore(RestoreCommand),
     /// From format level 3 on.
     ArchiveInfo(ArchiveInfoCommand),
+    /// From format level 3 on.
+    Subjects(SubjectCommand),
 }
 
 impl MetadataCommand {

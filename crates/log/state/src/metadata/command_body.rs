@@ -15,7 +15,9 @@ use super::quotas::{OnBehalfBody, QuotaUpdateBody};
 use super::replicas::ReplicaCommandBody;
 use super::staging::PartImage;
 use super::work::WorkCommandBody;
-use super::{ArchiveInfoCommand, FormatLevel, MetadataCommand, NodeDuty, RestoreCommand};
+use super::{
+    ArchiveInfoCommand, FormatLevel, MetadataCommand, NodeDuty, RestoreCommand, SubjectCommand,
+};
 use crate::{DecodeError, wire};
 
 #[derive(Encode, Decode)]
@@ -166,6 +168,8 @@ pub(super) enum CommandBody {
     Restore(#[n(0)] RestoreCommand),
     #[n(32)]
     ArchiveInfo(#[n(0)] ArchiveInfoCommand),
+    #[n(33)]
+    Subjects(#[n(0)] SubjectCommand),
 }
 
 impl CommandBody {
@@ -263,6 +267,7 @@ impl CommandBody {
             MetadataCommand::KafkaAdmin(command) => Self::KafkaAdmin(KafkaAdminBody::of(command)),
             MetadataCommand::Restore(command) => Self::Restore(command),
             MetadataCommand::ArchiveInfo(command) => Self::ArchiveInfo(command),
+            MetadataCommand::Subjects(command) => Self::Subjects(command),
             MetadataCommand::AddKey { key } => Self::AddKey {
                 key: KeyImage::of(&key),
             },
@@ -380,6 +385,7 @@ impl CommandBody {
             Self::KafkaAdmin(body) => MetadataCommand::KafkaAdmin(body.read(WHAT)?),
             Self::Restore(command) => MetadataCommand::Restore(command),
             Self::ArchiveInfo(command) => MetadataCommand::ArchiveInfo(command),
+            Self::Subjects(command) => MetadataCommand::Subjects(command),
             Self::AddKey { key } => MetadataCommand::AddKey {
                 key: key.read(WHAT)?,
             },

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_config::TopicConfig;
+use flotilla_config::{SchemaValidation, TopicConfig};
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use flotilla_types::{
     FoundingId, Incarnation, NodeAddresses, NodeId, ProducerId, RaftGroupId, Timestamp, TopicId,
@@ -18,6 +18,7 @@ use super::quotas::{QuotasImage, read_principal};
 use super::replicas::ZonesImage;
 use super::staging::{PartImage, Staged};
 use super::state::partition_id;
+use super::subjects::SubjectsImage;
 use super::topic::is_same_set;
 use super::work::WorkImage;
 use super::{
@@ -83,6 +84,9 @@ struct StateImage {
     /// Only selects defaults. Earlier releases skip it.
     #[n(25)]
     founder_level: Option<u32>,
+    /// `None` if the schema registry was never used. From format level 3 on.
+    #[n(26)]
+    subjects: Option<SubjectsImage>,
 }
 
 #[derive(Encode, Decode)]
@@ -149,6 +153,9 @@ struct TopicImage {
     /// `None` if there are none.
     #[n(14)]
     predecessors: Option<Vec<Predecessor>>,
+    /// `None` if it is off. From format level 3 on.
+    #[n(15)]
+    validation: Option<Vec<(String, String)>>,
 }
 
 #[derive(Encode, Decode)]
@@ -195,6 +202,7 @@ impl MetadataState {
             restore: self.restore.as_deref().cloned(),
             archive_info: Some(self.archive_info().clone())
                 .filter(|info| *info != ArchiveInfo::default()),
+            subjects: SubjectsImage::unless_untouched(&self.subjects),
             work: WorkImage::unless_untouched(&self.work),
             recoveries: (!self.recoveries.is_empty()).then(|| recoveries.collect()),
         };
@@ -244,6 +252,9 @@ impl MetadataState {
         }
         if let Some(work) = image.work {
             state.work = work.restore()?.into();
+        }
+        if let Some(subjects) = image.subjects {
+            state.subjects = subjects.restore()?.into();
         }
         for recovery in image.recoveries.into_iter().flatten() {
             let recovery = recovery.read();
@@ -386,6 +397,7 @@ fn topic_image(topic: &Topic) -> TopicImage {
         is_internal: topic.is_internal.then_some(true),
         explicit_defaults: Some(topic.explicit_defaults.clone()).filter(|keys| !keys.is_empty()),
         kafka_settings: Some(topic.kafka_settings.clone()).filter(|all| !all.is_empty()),
+        validation: (topic.validation.is_on()).then(|| Vec::from_iter(topic.validation.entries())),
         predecessors: Some(topic.predecessors.clone()).filter(|all| !all.is_empty()),
     }
 }
@@ -432,7 +444,11 @@ fn decode_topic(image: TopicImage) -> Result<Topic, DecodeError> {
     });
     let partitions = image.partitions.iter().map(decode_partition);
     let creator = image.creator.map(|text| read_principal(WHAT, &text));
+    let validation = SchemaValidation::default()
+        .changed(&image.validation.unwrap_or_default(), &[])
+        .map_err(|_| contradiction("invalid validation of a topic"))?;
     Ok(Topic {
+        validation,
         id: TopicId::new(image.id),
         name,
         config,

@@ -28,6 +28,7 @@ mod replicas;
 mod restore;
 mod staging;
 mod state;
+mod subjects;
 mod topic;
 mod totals;
 mod work;
@@ -64,5 +65,10 @@ pub use restore::{
 };
 pub use staging::TransactionPart;
 pub use state::MetadataState;
+pub use subjects::{
+    Deletion, Import, NewSchema, RegisteredSchema, Registration, SchemaDigest, SchemaReference,
+    SettingsChange, Subject, SubjectCommand, SubjectRejection, SubjectSettings, SubjectTable,
+    SubjectVersion,
+};
 pub use topic::{Partition, Predecessor, SchemaVersion, Topic};
 pub use work::{Work, WorkCommand, WorkId, WorkKind, WorkOwner, WorkTable};

@@ -8,7 +8,7 @@ use flotilla_types::{
     ErrorCode, Incarnation, KeyName, NodeId, Principal, ProducerId, RaftGroupId, TopicId, TopicName,
 };
 
-use super::{FormatLevel, WorkId, WorkKind};
+use super::{FormatLevel, SubjectRejection, WorkId, WorkKind};
 use crate::access::KeyId;
 use crate::limits::{
     ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, GROUPS_WITH_SETTINGS_MAX, KEYS_MAX, QUOTAS_MAX,
@@ -81,6 +81,8 @@ pub enum MetadataOutcome {
 pub enum MetadataRejection {
     #[error("invalid topic configuration")]
     ConfigInvalid(#[from] TopicConfigError),
+    #[error(transparent)]
+    Subjects(#[from] SubjectRejection),
     #[error("all IDs of this kind are used in this cluster")]
     IdsExhausted,
     #[error("{}", partition_count_message(*current, *requested))]
@@ -233,6 +235,7 @@ impl MetadataRejection {
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::ConfigInvalid(_) => ErrorCode::ConfigInvalid,
+            Self::Subjects(rejection) => rejection.code(),
             Self::IdsExhausted => ErrorCode::Internal,
             Self::InvalidPartitionCount { .. }
             | Self::InvalidMove { .. }
@@ -297,6 +300,7 @@ impl MetadataChange {
             | Self::FormatLevel
             | Self::GroupSettings
             | Self::ArchiveInfo
+            | Self::Subjects
             | Self::Work
             | Self::Access => false,
         }
@@ -320,6 +324,7 @@ impl MetadataChange {
             | Self::FormatLevel
             | Self::GroupSettings
             | Self::ArchiveInfo
+            | Self::Subjects
             | Self::Work
             | Self::MoveFinished { .. } => false,
         }
@@ -345,6 +350,7 @@ impl MetadataChange {
             | Self::FormatLevel
             | Self::GroupSettings
             | Self::ArchiveInfo
+            | Self::Subjects
             | Self::Work
             | Self::Access => false,
         }
@@ -395,6 +401,8 @@ pub enum MetadataChange {
     GroupSettings,
     /// The cluster knows something else about its archive.
     ArchiveInfo,
+    /// The schema registry has changed.
+    Subjects,
     /// Subscriptions or connectors are different.
     Work,
 }

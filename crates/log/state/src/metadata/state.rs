@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use flotilla_config::ValidationLevel;
 use flotilla_types::{
-    FoundingId, GroupId, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId, TopicId,
-    TopicName, partition_of_key,
+    FoundingId, GroupId, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId, SubjectName,
+    TopicId, TopicName, partition_of_key,
 };
 
 use super::staging::Staged;
 use super::totals::Totals;
 use super::{
-    ArchiveInfo, FormatLevel, GroupSettings, Node, NodeDuty, Partition, QuotaTable, Restore, Topic,
-    WorkTable, Zones,
+    ArchiveInfo, FormatLevel, GroupSettings, Node, NodeDuty, Partition, QuotaTable, Restore,
+    SubjectTable, Topic, WorkTable, Zones,
 };
-use crate::access::{AccessKeys, AccessRules};
+use crate::access::{AccessKeys, AccessRules, ResourceKind};
 use crate::limits::COORDINATORS;
 use crate::recovery::Recovery;
 use crate::shared_map::SharedMap;
@@ -51,6 +52,7 @@ pub struct MetadataState {
     pub(super) first_founding: Option<FoundingId>,
     pub(super) restore: Option<Arc<Restore>>,
     pub(super) archive_info: Arc<ArchiveInfo>,
+    pub(super) subjects: Arc<SubjectTable>,
     /// Derived from `topics`, as is `partition_of_group`.
     pub(super) topic_by_name: SharedMap<TopicName, TopicId>,
     pub(super) partition_of_group: SharedMap<RaftGroupId, PartitionId>,
@@ -89,6 +91,7 @@ impl MetadataState {
             first_founding: None,
             restore: None,
             archive_info: Arc::default(),
+            subjects: Arc::default(),
             topic_by_name: SharedMap::new(),
             partition_of_group: SharedMap::new(),
         }
@@ -149,6 +152,30 @@ impl MetadataState {
     /// The subscriptions.
     pub fn work(&self) -> &Arc<WorkTable> {
         &self.work
+    }
+
+    /// The schema registry.
+    pub fn subjects(&self) -> &Arc<SubjectTable> {
+        &self.subjects
+    }
+
+    /// Whether anything would be lost in a cluster without the schema registry.
+    pub fn uses_subjects(&self) -> bool {
+        let mut rules = self.access_rules.iter();
+        self.subjects.revision() > 0
+            || self.topics().any(|topic| topic.validation.is_on())
+            || rules.any(|rule| rule.resource().kind() == ResourceKind::Subject)
+    }
+
+    /// The topic that checks its keys or its values with this subject.
+    pub fn topic_validating_with(&self, subject: &SubjectName) -> Option<&Topic> {
+        let topic = self.topic_named(&subject.topic()?)?;
+        let level = if *subject == SubjectName::of_keys(&topic.name) {
+            topic.validation.key
+        } else {
+            topic.validation.value
+        };
+        (level != ValidationLevel::None).then_some(topic)
     }
 
     /// By id. Those that were removed are among them.

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_config::{KafkaSetting, LocalRetention, TopicConfig, TopicConfigError};
+use flotilla_config::{
+    KafkaSetting, LocalRetention, SchemaValidation, TopicConfig, TopicConfigError, ValidationLevel,
+};
 use flotilla_types::{
     NodeId, PartitionIndex, Principal, RaftGroupId, Timestamp, TopicId, TopicName,
 };
 use minicbor::{Decode, Encode};
 
-use super::FormatLevel;
+use super::{FormatLevel, SubjectCommand};
 use crate::limits::TOPIC_KAFKA_SETTINGS_BYTES_MAX;
 
 /// Nodes of an earlier level do not keep [`Topic::explicit_defaults`], and must have the same state as the others.
@@ -33,6 +35,8 @@ pub struct Topic {
     pub partitions: Vec<Partition>,
     /// The schema versions from 1 on, without gaps. Records must match the last one.
     pub schemas: Vec<SchemaVersion>,
+    /// What is checked against the schema registry. From format level 3 on.
+    pub validation: SchemaValidation,
     /// The nodes keep their own records in it. Lists, patterns and exports leave it out.
     pub is_internal: bool,
     /// The principal that created it, without scopes and claims. This is recorded from format level 2 on, and not for
@@ -107,6 +111,13 @@ impl Topic {
         LocalRetention::of(&self.kafka_settings)
     }
 
+    /// Those of the [optional settings](flotilla_config::optional_settings) that are in effect.
+    pub fn optional_settings(&self) -> BTreeMap<String, String> {
+        let mut settings = LocalRetention::entries(&self.kafka_settings);
+        settings.extend(self.validation.entries());
+        settings
+    }
+
     /// The keys of `config` that were set and not reset since.
     pub fn explicit_keys(&self) -> impl Iterator<Item = &'static str> {
         let defaults = TopicConfig::default().entries();
@@ -131,13 +142,17 @@ impl Topic {
             level >= Self::KAFKA_SETTINGS_LEVEL
                 && (key.starts_with(KafkaSetting::PREFIX) || LocalRetention::is_key(key))
         };
-        for key in unset.iter().filter(|key| !is_kafkas(key)) {
+        let is_in_config = |key: &str| {
+            let is_validation = level >= SubjectCommand::LEVEL && SchemaValidation::is_key(key);
+            !is_kafkas(key) && !is_validation
+        };
+        for key in unset.iter().filter(|key| is_in_config(key)) {
             let default = defaults.iter().find(|(name, _)| name == key);
             let (name, value) =
                 default.ok_or_else(|| TopicConfigError::UnknownKey { key: key.clone() })?;
             config.set(name, value)?;
         }
-        for (key, value) in set.iter().filter(|(key, _)| !is_kafkas(key)) {
+        for (key, value) in set.iter().filter(|(key, _)| is_in_config(key)) {
             config.set(key, value)?;
         }
         let config = config.verify()?;
@@ -145,6 +160,8 @@ impl Topic {
         if LocalRetention::of(&kafka_settings).is_some() {
             self.check_tiering(&config)?;
         }
+        let validation = self.validation.changed(set, unset)?;
+        self.check_validation(validation)?;
         let is_explicit = |key: &&str| {
             let stays =
                 self.explicit_defaults.contains(*key) && !unset.iter().any(|one| one == key);
@@ -156,10 +173,38 @@ impl Topic {
         let explicit = explicit.map(str::to_owned).collect();
         let is_changed = config != self.config
             || explicit != self.explicit_defaults
-            || kafka_settings != self.kafka_settings;
+            || kafka_settings != self.kafka_settings
+            || validation != self.validation;
+        self.validation = validation;
         self.kafka_settings = kafka_settings;
         (self.config, self.explicit_defaults) = (config, explicit);
         Ok(is_changed)
+    }
+
+    fn check_validation(&self, validation: SchemaValidation) -> Result<(), TopicConfigError> {
+        if self.is_internal && validation.is_on() {
+            return Err(TopicConfigError::Value {
+                key: "validation",
+                value: "on".to_owned(),
+                expected: "none, because the cluster writes the records of its internal topics",
+            });
+        }
+        Self::refuse_two_schemas(validation, !self.schemas.is_empty())
+    }
+
+    /// No value could satisfy both the registry and the topic's own schema.
+    pub(super) fn refuse_two_schemas(
+        validation: SchemaValidation,
+        has_own_schema: bool,
+    ) -> Result<(), TopicConfigError> {
+        if validation.value == ValidationLevel::None || !has_own_schema {
+            return Ok(());
+        }
+        Err(TopicConfigError::Value {
+            key: "value_validation",
+            value: validation.value.as_str().to_owned(),
+            expected: "none, because a topic checks its values either with its own JSON Schema or with the schema registry",
+        })
     }
 
     fn check_tiering(&self, config: &TopicConfig) -> Result<(), TopicConfigError> {
@@ -295,6 +340,7 @@ mod tests {
             is_factor_chosen: false,
             partitions: Vec::new(),
             schemas: Vec::new(),
+            validation: SchemaValidation::default(),
             is_internal: false,
             creator: None,
             predecessors: Vec::new(),

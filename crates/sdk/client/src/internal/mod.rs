@@ -5,6 +5,7 @@ pub mod backups;
 pub mod kafka_admin;
 pub mod kafka_transactions;
 pub mod share_groups;
+pub mod subjects;
 
 use std::collections::BTreeMap;
 

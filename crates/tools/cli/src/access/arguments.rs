@@ -15,7 +15,7 @@ pub enum AclCommand {
     /// Actions on `topic:NAME` are publish, consume, describe, create, alter and delete; on `group:NAME`
     /// consume, describe, alter and delete; on `job:NAME` own and describe; on `service:TYPE`
     /// own, describe and delete; on `connector:NAME` create, describe, alter and delete; on `secret:NAME`
-    /// use; on `transaction:ID` publish and describe; on `cluster` and `access`
+    /// use; on `transaction:ID` publish and describe; on `subject:NAME` publish, describe and alter; on `cluster` and `access`
     /// describe and alter. `all` stands for all actions of a resource. In a name, `*` matches any
     /// characters, `{claim:NAME}` is a claim of the caller's token, and `{name}` is the caller's name.
     Grant(RuleArgs),

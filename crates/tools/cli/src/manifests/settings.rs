@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_config::topic_spelling::{exact_key, exact_value, own_keys};
-use flotilla_config::{KafkaEffect, KafkaSetting, LocalRetention, TopicConfig, TopicProfile};
+use flotilla_config::{KafkaEffect, KafkaSetting, TopicConfig, TopicProfile, optional_settings};
 
 use super::diagnostics::{Diagnostics, Position};
 use super::node::{Key, Node};
@@ -84,10 +84,10 @@ impl Settings {
     pub(super) fn to_config(&self) -> BTreeMap<String, String> {
         let mut config = TopicConfig::default();
         let defaults = config.entries();
-        // Local retention has no default: any value makes the topic tiered.
+        // Optional settings have no default to compare with.
         let values = self.values.clone().into_iter();
-        let (local, others): (Vec<_>, Vec<_>) =
-            values.partition(|(key, _)| LocalRetention::is_key(key));
+        let (optional, others): (Vec<_>, Vec<_>) =
+            values.partition(|(key, _)| optional_settings::is_key(key));
         for (key, value) in &others {
             let set = config.set(key, value);
             set.expect("invariant: every value was tried out when it was read");
@@ -95,7 +95,7 @@ impl Settings {
         let entries = config.entries().into_iter();
         entries
             .filter(|entry| !defaults.contains(entry))
-            .chain(local)
+            .chain(optional)
             .map(|(key, value)| (key.to_owned(), value))
             .collect()
     }
@@ -153,8 +153,8 @@ fn read_value(
             return None;
         }
     };
-    let checked = if LocalRetention::is_key(own_key) {
-        LocalRetention::parse_value(own_key, &value)
+    let checked = if optional_settings::is_key(own_key) {
+        optional_settings::parse_value(own_key, &value).map(|exact| exact.unwrap_or(value))
     } else {
         TopicConfig::default().set(own_key, &value).map(|()| value)
     };

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use flotilla_config::SchemaValidation;
 use flotilla_types::{Offset, ProducerId, Timestamp, TopicId};
 
 use super::{CANCELED, Restore, RestorePlan, RestoreScope, saved_topic};
@@ -10,7 +11,7 @@ use crate::image_parts::ImageParts;
 use crate::metadata::state::partition_id;
 use crate::metadata::{
     ArchiveInfo, ArchiveStanding, MetadataRejection, MetadataState, Predecessor, QuotaUpdate,
-    Topic, WorkKind,
+    SubjectCommand, Topic, WorkKind,
 };
 use crate::recovery::{Loss, RecoveredPartition, Recovery};
 
@@ -52,6 +53,13 @@ pub(super) fn finished(
             };
             topic.id = hidden.id;
         }
+        restore_subjects(
+            &mut state,
+            &saved,
+            &mut topic,
+            TopicId::new(wanted.id),
+            plan.scope,
+        )?;
         if plan.keeps_expired && !topic.is_internal {
             topic.configure(
                 &[("retention_ms".to_owned(), "-1".to_owned())],
@@ -70,6 +78,28 @@ pub(super) fn finished(
     };
     state.restore = Some(Restore { image, plan: None }.into());
     Ok(state)
+}
+
+/// A whole cluster has got all subjects. Below their format level, nodes refuse to begin a restore that would lose some.
+fn restore_subjects(
+    state: &mut MetadataState,
+    saved: &MetadataState,
+    topic: &mut Topic,
+    old_id: TopicId,
+    scope: RestoreScope,
+) -> Result<(), MetadataRejection> {
+    if state.format_level < SubjectCommand::LEVEL {
+        topic.validation = SchemaValidation::default();
+        return Ok(());
+    }
+    if matches!(scope, RestoreScope::Cluster(_)) || !saved.subjects.has_used_ids() {
+        return Ok(());
+    }
+    let old = saved.topic(old_id).ok_or(CANCELED)?;
+    let mut subjects = state.subjects_to_change();
+    subjects.restore_topic(&saved.subjects, &old.name, &topic.name)?;
+    state.keep_subjects(subjects);
+    Ok(())
 }
 
 /// The predecessors of a topic that is restored from `old`, with these `ends`.
@@ -190,6 +220,9 @@ fn add_access(
 /// Continues the cluster of the backup like the survivors of a lost majority: everything after the backup may be lost.
 fn succeed(state: &mut MetadataState, saved: &MetadataState, plan: &RestorePlan, number: u32) {
     state.group_settings = saved.group_settings.clone();
+    if state.format_level >= SubjectCommand::LEVEL {
+        state.subjects = saved.subjects.clone();
+    }
     state.founder_level = saved.founder_level;
     // The empty cluster may have written to another archive.
     let mut info = ArchiveInfo::default();

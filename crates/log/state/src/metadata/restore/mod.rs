@@ -18,7 +18,10 @@ use flotilla_types::{LeaderEpoch, RaftGroupId, TopicId, TopicName};
 use minicbor::{Decode, Encode};
 
 use super::apply::Effect;
-use super::{MetadataChange, MetadataOutcome, MetadataRejection, MetadataState, Promotion, Topic};
+use super::{
+    MetadataChange, MetadataOutcome, MetadataRejection, MetadataState, Promotion, SubjectCommand,
+    Topic,
+};
 use crate::image_parts::{ImagePart, ImageParts};
 use crate::limits::RECOVERIES_MAX;
 
@@ -247,6 +250,10 @@ impl MetadataState {
             {
                 return Err(invalid("only single topics of this backup can be restored"));
             }
+        } else if state.format_level >= SubjectCommand::LEVEL {
+            let mut subjects = state.subjects_to_change();
+            subjects.skip_ids_of(&saved.subjects);
+            state.keep_subjects(subjects);
         }
         let config = [("retention_ms".to_owned(), "-1".to_owned())];
         for topic in &plan.topics {
@@ -279,6 +286,9 @@ impl MetadataState {
             None if self.work.iter().len() > 0 => {
                 Some("it has subscriptions or connectors".to_owned())
             }
+            None if self.subjects.has_used_ids() => Some(
+                "its schema registry has assigned ids, which only a new cluster forgets".to_owned(),
+            ),
             None if self.last_recovery() > 0 => {
                 Some("it was restored or recovered before".to_owned())
             }

@@ -1,8 +1,8 @@
-use flotilla_types::FoundingId;
+use flotilla_types::{FoundingId, SchemaId, SchemaType, SubjectName, Timestamp};
 use proptest::prelude::*;
 
 use super::super::test_commands::{add_key, cluster, create, delete, name};
-use super::super::{FormatLevel, MetadataCommand};
+use super::super::{FormatLevel, MetadataCommand, NewSchema, Registration, SchemaDigest};
 use super::*;
 
 fn founded(number: u64) -> MetadataState {
@@ -22,8 +22,24 @@ fn saved() -> MetadataState {
     assert!(
         apply(&mut state, &create("orders", 2, 1))
             && apply(&mut state, &add_key("billing", "id", 1))
+            && apply(&mut state, &register("orders-value", 1))
     );
     state
+}
+
+fn register(subject: &str, digest: u8) -> MetadataCommand {
+    MetadataCommand::Subjects(SubjectCommand::Register(Registration {
+        subject: SubjectName::parse(subject).unwrap(),
+        revision: 0,
+        schema: NewSchema {
+            digest: SchemaDigest::from_bytes([digest; 32]),
+            schema_type: SchemaType::Json,
+            text: "{}".into(),
+            references: Vec::new(),
+        },
+        payer: None,
+        now: Timestamp::from_millis(1),
+    }))
 }
 
 fn apply(state: &mut MetadataState, command: &MetadataCommand) -> bool {
@@ -111,6 +127,29 @@ fn producers_cannot_create_a_topic_that_is_being_restored() {
     ));
     assert!(apply(&mut state, &create("orders", 1, 1)));
     assert_eq!(state.topics().count(), 2);
+}
+
+#[test]
+fn registration_during_a_restore_gets_no_id_of_the_backup() {
+    for scope in [RestoreScope::Cluster(1), RestoreScope::Topics] {
+        let mut state = founded(1);
+        let [load, load_rest, begin, finish] = steps(1, scope);
+        assert!(
+            [load, load_rest, begin]
+                .iter()
+                .all(|step| apply(&mut state, step))
+        );
+        assert_eq!(
+            apply(&mut state, &register("other", 2)),
+            scope == RestoreScope::Topics
+        );
+        assert!(apply(&mut state, &finish));
+        let first = SchemaId::new(1);
+        assert_eq!(
+            state.subjects().schema(first),
+            saved().subjects().schema(first)
+        );
+    }
 }
 
 #[test]

@@ -1,0 +1,249 @@
+//! Names, ids and settings of the schema registry.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::TopicName;
+use crate::limits::SUBJECT_NAME_BYTES_MAX;
+
+/// The name of a subject: any text without control characters.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SubjectName(Arc<str>);
+
+/// The number by which a record names its schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SchemaId(u32);
+
+/// The UUID by which a header names a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SchemaGuid([u8; 16]);
+
+/// Why a string is not a name, an id or a setting of the schema registry.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SubjectError {
+    #[error(
+        "invalid subject: its name must have 1 to {SUBJECT_NAME_BYTES_MAX} bytes, and no control characters"
+    )]
+    Name,
+    #[error("contexts of subjects are not supported: use a name that does not begin with \":.\"")]
+    Context,
+    #[error("invalid GUID of a schema: write a UUID with 32 hexadecimal digits")]
+    Guid,
+    #[error("invalid {what} {found:?}: use one of {expected}")]
+    Word {
+        what: &'static str,
+        found: String,
+        expected: String,
+    },
+}
+
+impl SubjectName {
+    pub fn parse(text: &str) -> Result<Self, SubjectError> {
+        // Some clients name the default context.
+        let text = text.strip_prefix(":.:").unwrap_or(text);
+        if text.is_empty() || text.len() > SUBJECT_NAME_BYTES_MAX || text.contains(char::is_control)
+        {
+            return Err(SubjectError::Name);
+        }
+        if text.starts_with(":.") {
+            return Err(SubjectError::Context);
+        }
+        Ok(Self(text.into()))
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The topic `T` of the subjects `T-key` and `T-value`. It need not exist.
+    pub fn topic(&self) -> Option<TopicName> {
+        let topic = (self.0.strip_suffix("-value")).or_else(|| self.0.strip_suffix("-key"))?;
+        TopicName::parse(topic).ok()
+    }
+
+    pub fn of_keys(topic: &TopicName) -> Self {
+        Self(format!("{topic}-key").into())
+    }
+
+    pub fn of_values(topic: &TopicName) -> Self {
+        Self(format!("{topic}-value").into())
+    }
+}
+
+impl SchemaId {
+    /// Clients keep ids in signed integers.
+    pub const MAX: Self = Self(i32::MAX as u32);
+
+    pub const fn new(id: u32) -> Self {
+        Self(id)
+    }
+
+    pub const fn get(self) -> u32 {
+        self.0
+    }
+}
+
+impl SchemaGuid {
+    pub const fn from_bytes(bytes: [u8; 16]) -> Self {
+        Self(bytes)
+    }
+
+    pub const fn to_bytes(self) -> [u8; 16] {
+        self.0
+    }
+
+    pub fn parse(text: &str) -> Result<Self, SubjectError> {
+        let digits = text.replace('-', "");
+        if digits.len() != 32 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+            return Err(SubjectError::Guid);
+        }
+        let number = u128::from_str_radix(&digits, 16).map_err(|_| SubjectError::Guid)?;
+        Ok(Self(number.to_be_bytes()))
+    }
+}
+
+impl fmt::Display for SubjectName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl fmt::Display for SchemaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl fmt::Display for SchemaGuid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, byte) in self.0.iter().enumerate() {
+            if matches!(index, 4 | 6 | 8 | 10) {
+                f.write_str("-")?;
+            }
+            write!(f, "{byte:02x}")?;
+        }
+        Ok(())
+    }
+}
+
+/// Defines an enum whose values are written as the words of Confluent's registry.
+macro_rules! words {
+    ($(#[$doc:meta])* $name:ident, $what:literal: $($(#[$variant_doc:meta])* $variant:ident = $word:literal,)*) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum $name {
+            $($(#[$variant_doc])* $variant,)*
+        }
+
+        impl $name {
+            pub const ALL: &'static [Self] = &[$(Self::$variant),*];
+
+            /// Accepts upper and lower case.
+            pub fn parse(text: &str) -> Result<Self, SubjectError> {
+                let found = Self::ALL.iter().find(|value| value.as_str().eq_ignore_ascii_case(text));
+                found.copied().ok_or_else(|| SubjectError::Word {
+                    what: $what,
+                    found: text.chars().take(64).collect(),
+                    expected: [$($word),*].join(", "),
+                })
+            }
+
+            pub const fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $word,)*
+                }
+            }
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(self.as_str())
+            }
+        }
+    };
+}
+
+words! {
+    /// The format of a schema.
+    SchemaType, "schema type":
+    Avro = "AVRO",
+    Protobuf = "PROTOBUF",
+    Json = "JSON",
+}
+
+words! {
+    /// Which compatibility a new version of a subject must have. The transitive levels compare it with all versions, and the
+    /// others with the latest one.
+    CompatibilityLevel, "compatibility level":
+    None = "NONE",
+    /// The new schema can read the records of the old one.
+    Backward = "BACKWARD",
+    BackwardTransitive = "BACKWARD_TRANSITIVE",
+    /// The old schema can read the records of the new one.
+    Forward = "FORWARD",
+    ForwardTransitive = "FORWARD_TRANSITIVE",
+    Full = "FULL",
+    FullTransitive = "FULL_TRANSITIVE",
+}
+
+words! {
+    /// Which changes a subject accepts.
+    SubjectMode, "mode":
+    ReadWrite = "READWRITE",
+    ReadOnly = "READONLY",
+    /// As the default, it also applies to subjects with a mode of their own.
+    ReadOnlyOverride = "READONLY_OVERRIDE",
+    /// New versions must come with their ids.
+    Import = "IMPORT",
+}
+
+impl CompatibilityLevel {
+    pub const fn is_backward(self) -> bool {
+        !matches!(self, Self::None | Self::Forward | Self::ForwardTransitive)
+    }
+
+    pub const fn is_forward(self) -> bool {
+        !matches!(self, Self::None | Self::Backward | Self::BackwardTransitive)
+    }
+
+    pub const fn is_transitive(self) -> bool {
+        matches!(
+            self,
+            Self::BackwardTransitive | Self::ForwardTransitive | Self::FullTransitive
+        )
+    }
+}
+
+impl SubjectMode {
+    pub const fn is_read_only(self) -> bool {
+        matches!(self, Self::ReadOnly | Self::ReadOnlyOverride)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn guid_round_trips() {
+        let text = "00112233-4455-6677-8899-aabbccddeeff";
+        assert_eq!(SchemaGuid::parse(text).unwrap().to_string(), text);
+        assert!(SchemaGuid::parse("+0112233-4455-6677-8899-aabbccddeeff").is_err());
+    }
+
+    #[test]
+    fn subject_belongs_to_a_topic_by_its_suffix() {
+        let topic = |name| SubjectName::parse(name).unwrap().topic();
+        assert_eq!(topic("a-key-value").unwrap().as_str(), "a-key");
+        assert_eq!(topic(":.:orders-key").unwrap().as_str(), "orders");
+        assert_eq!(topic("shop/order.proto"), None);
+        assert_eq!(topic("a b-value"), None);
+    }
+
+    #[test]
+    fn contexts_and_control_characters_are_refused() {
+        assert_eq!(SubjectName::parse(":.eu:a"), Err(SubjectError::Context));
+        assert_eq!(SubjectName::parse("a\nb"), Err(SubjectError::Name));
+    }
+}

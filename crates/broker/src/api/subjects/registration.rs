@@ -1,0 +1,256 @@
+//! The calls that add a version to a subject.
+
+use flotilla_protocol::{ApiError, v1};
+use flotilla_state::access::{AccessAction, Resource};
+use flotilla_state::metadata::{
+    Import, Registration, SubjectCommand, SubjectRejection, SubjectVersion,
+};
+use flotilla_types::{ErrorCode, SchemaGuid, SchemaId, SubjectMode, SubjectName, WorkName};
+use tokio::time::Instant;
+
+use super::candidate::{Deleted, ResolvedSource};
+use super::compatibility::{compare, compared_versions};
+use super::service::{Registry, SubjectService, compute_until, deadline};
+use super::{messages, rights};
+use crate::core::audit::Change;
+use crate::core::call::{Access, Audit, Call, Local, LocalCall};
+use crate::core::errors::{self, from_subject_rejection};
+use crate::core::origin::Origin;
+
+/// What a registration has to do.
+enum Plan {
+    Exists(SubjectVersion),
+    Add(Box<Registration>, Vec<String>),
+}
+
+impl Call for v1::RegisterSubjectVersionRequest {
+    type Service = SubjectService;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::AfterLookup
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(rights::audit_entry("RegisterSubjectVersion", &self.subject))
+    }
+
+    /// Serializers register their schema at every start.
+    fn amend_audit(change: Change, response: &Self::Response) -> Option<Change> {
+        (response.created).then(|| with_version(change, response.version.as_ref()))
+    }
+}
+
+impl LocalCall for v1::RegisterSubjectVersionRequest {
+    async fn handle(
+        self,
+        service: &SubjectService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let node = &service.node;
+        let name = rights::allowed_subject(node, &origin, AccessAction::Publish, &self.subject)?;
+        if let Some(connector) = &self.connector {
+            WorkName::parse(connector)?;
+            node.allow(
+                &origin,
+                AccessAction::Describe,
+                Resource::Connector(connector),
+            )?;
+        }
+        let deadline = deadline();
+        let mut response = v1::RegisterSubjectVersionResponse::default();
+        // After a change, the next round finds the new version.
+        let mut registry = service.registry_to_read(&origin).await?;
+        let version = loop {
+            match plan(service, &origin, &registry, &name, &self, deadline).await? {
+                Plan::Exists(version) => break version,
+                Plan::Add(registration, warnings) => {
+                    allow_new_version(service, &origin, &name)?;
+                    let command = SubjectCommand::Register(*registration);
+                    response.created = service.change(command, deadline).await?;
+                    response.warnings = warnings;
+                }
+            }
+            registry = if response.created {
+                service.registry()
+            } else {
+                service.registry_to_change().await?
+            };
+        };
+        let subject = registry.table.subject(&name);
+        if let Some(connector) = self.connector
+            && !subject.is_some_and(|subject| subject.has_connector(&connector))
+        {
+            let command = SubjectCommand::AddConnector(name.clone(), connector);
+            service.change(command, deadline).await?;
+        }
+        response.version = Some(messages::version(&registry.table, &name, &version));
+        response.schema = Some(messages::schema(&registry.table, version.id)?);
+        Ok(response)
+    }
+}
+
+async fn plan(
+    service: &SubjectService,
+    origin: &Origin,
+    registry: &Registry,
+    name: &SubjectName,
+    request: &v1::RegisterSubjectVersionRequest,
+    deadline: Instant,
+) -> Result<Plan, ApiError> {
+    let source = request.source.as_ref();
+    let source = ResolvedSource::new(
+        &service.node,
+        origin,
+        &registry.table,
+        source,
+        Deleted::Excluded,
+    )?;
+    let settings = registry.table.settings_of(name);
+    let normalizes = request.normalize || settings.normalizes();
+    let registry = registry.clone();
+    let name = name.clone();
+    let payer = service.payer(origin);
+    let now = service.node.now();
+    compute_until(origin, deadline, move || {
+        let candidate = source.parse(&registry.table, normalizes)?;
+        let subject = registry.table.subject(&name);
+        if let Some(subject) = subject
+            && let Some(version) = candidate.find_in(&registry, subject, Deleted::Excluded)?
+        {
+            return Ok(Plan::Exists(version));
+        }
+        let mode = settings.mode();
+        if mode != SubjectMode::ReadWrite {
+            let subject = Some(name);
+            return Err(from_subject_rejection(&SubjectRejection::WrongMode { subject, mode }));
+        }
+        let level = settings.compatibility();
+        let versions = compared_versions(subject, level);
+        let mut comparison = compare(&registry, &candidate.parsed, &versions, level)?;
+        if !comparison.incompatibilities.is_empty() {
+            let message = format!(
+                "the schema is incompatible with subject {name}, whose compatibility level is {level}: {}",
+                comparison.incompatibilities.join("; ")
+            );
+            return Err(ApiError::new(ErrorCode::SchemaIncompatible, errors::shortened(&message)));
+        }
+        if let Err(error) = candidate.parsed.check_defaults() {
+            // Confluent's registry refuses this only when it normalizes.
+            let message = errors::shortened(&error.to_string());
+            if normalizes {
+                return Err(ApiError::new(ErrorCode::SchemaInvalid, message));
+            }
+            comparison.warnings.push(message);
+        }
+        candidate.refuse_two_versions_of_a_type(&registry)?;
+        candidate.verify_stored_text(&registry.table)?;
+        let registration = Registration {
+            revision: subject.map_or(0, |subject| subject.revision),
+            subject: name,
+            schema: candidate.schema,
+            payer,
+            now,
+        };
+        Ok(Plan::Add(Box::new(registration), comparison.warnings))
+    })
+    .await
+}
+
+/// Otherwise a producer could decide what the topic accepts.
+fn allow_new_version(
+    service: &SubjectService,
+    origin: &Origin,
+    name: &SubjectName,
+) -> Result<(), ApiError> {
+    let state = service.node.state();
+    let Some(topic) = state.topic_validating_with(name) else {
+        return Ok(());
+    };
+    rights::allow(&service.node, origin, AccessAction::Alter, name).map_err(|mut denial| {
+        denial.message += &format!(
+            ". New versions need this right, because topic {} validates its records",
+            topic.name
+        );
+        denial
+    })
+}
+
+impl Call for v1::ImportSubjectVersionRequest {
+    type Service = SubjectService;
+    type Route = Local;
+
+    fn access(&self) -> Access<'_> {
+        Access::Administrator
+    }
+
+    fn audit(&self) -> Audit {
+        Audit::Entry(rights::audit_entry("ImportSubjectVersion", &self.subject))
+    }
+
+    fn amend_audit(change: Change, response: &Self::Response) -> Option<Change> {
+        (response.created).then(|| with_version(change, response.version.as_ref()))
+    }
+}
+
+impl LocalCall for v1::ImportSubjectVersionRequest {
+    async fn handle(
+        self,
+        service: &SubjectService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
+        let name = SubjectName::parse(&self.subject)?;
+        let numbers = 1..=SchemaId::MAX.get();
+        if !numbers.contains(&self.id) || self.version.is_some_and(|one| !numbers.contains(&one)) {
+            return Err(errors::invalid(format!(
+                "ids and versions must be between 1 and {}",
+                SchemaId::MAX
+            )));
+        }
+        let guid = self.guid.as_deref().map(SchemaGuid::parse).transpose()?;
+        let deadline = deadline();
+        loop {
+            let before = service.registry_to_change().await?.table;
+            let source = self.source.as_ref();
+            let source =
+                ResolvedSource::new(&service.node, &origin, &before, source, Deleted::Included)?;
+            let table = before.clone();
+            let parse = move || {
+                let candidate = source.parse(&table, false)?;
+                candidate.verify_stored_text(&table)?;
+                Ok(candidate.schema)
+            };
+            let import = Import {
+                subject: name.clone(),
+                schema: compute_until(&origin, deadline, parse).await?,
+                id: SchemaId::new(self.id),
+                guid,
+                version: self.version,
+                is_deleted: self.deleted,
+                requires_import_mode: self.requires_import_mode,
+                now: service.node.now(),
+            };
+            if !service
+                .change(SubjectCommand::Import(import.clone()), deadline)
+                .await?
+            {
+                continue;
+            }
+            let after = service.registry().table;
+            if let Some(version) = after.subject(&name).and_then(|one| import.find_in(one)) {
+                let existed = before.subject(&name).and_then(|one| import.find_in(one));
+                return Ok(v1::ImportSubjectVersionResponse {
+                    version: Some(messages::version(&after, &name, version)),
+                    schema: Some(messages::schema(&after, version.id)?),
+                    created: existed.is_none(),
+                });
+            }
+        }
+    }
+}
+
+fn with_version(change: Change, version: Option<&v1::SubjectVersion>) -> Change {
+    change
+        .with_some("version", version.map(|version| version.version))
+        .with_some("id", version.map(|version| version.id))
+}

@@ -1,0 +1,9 @@
+//! The schema registry, and the features that use it.
+
+mod capture;
+mod commands;
+mod decoding;
+mod http;
+mod registry;
+mod rest;
+mod validation;
