@@ -8,8 +8,7 @@ use serde_json::{Map, Value};
 use crate::SchemaError;
 use crate::draft::Draft;
 use crate::pointer::join;
-
-pub(crate) const DOCUMENTS: &str = "$references";
+use crate::references::DOCUMENTS;
 
 /// Schemas of the registry that name no draft have the one that Confluent's serializers assume.
 const DEFAULT_DRAFT: Draft = Draft::Draft7;
@@ -38,11 +37,6 @@ pub(crate) fn join_documents(
         keywords.insert(DOCUMENTS.to_owned(), Value::Object(documents));
     }
     Ok((root, draft))
-}
-
-/// The position of the referenced schema with this name.
-pub(crate) fn position_of(name: &str) -> String {
-    join(&join("", DOCUMENTS), name)
 }
 
 fn remove_any_draft(schema: &mut Value) {

@@ -10,9 +10,12 @@ use jsonschema::{Uri, uri};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-use crate::bundle::{DOCUMENTS, position_of};
 use crate::draft::Draft;
+use crate::pointer::join;
 use crate::subschemas::subschemas;
+
+/// The key of the root under which a bundle has the referenced schemas.
+pub(crate) const DOCUMENTS: &str = "$references";
 
 /// Why a reference cannot be resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -224,6 +227,11 @@ impl<'a> References<'a> {
         let around = inner_first.find(is_around);
         around.expect("invariant: the document is around everything")
     }
+}
+
+/// The position of the referenced schema with this name.
+fn position_of(name: &str) -> String {
+    join(&join("", DOCUMENTS), name)
 }
 
 fn percent_decoded(text: &str) -> Option<String> {
