@@ -12,7 +12,7 @@ use crate::finding::ok;
 pub(crate) use crate::finding::{error, warning};
 use crate::lifecycle::{journal_place, slots_of_others};
 use crate::progress::{OwnSlot, Progress};
-use crate::{hidden, publication, renamed, server, setup};
+use crate::{avro, hidden, publication, renamed, server, setup};
 
 const STOPS_FOR_GAPS: &str = "a migration of one table can stop this connector, as in the release that has created it: with \
                               gap.action=repair it goes on and repairs the topic, and gap.action=stop keeps it as it is";
@@ -57,6 +57,8 @@ pub(crate) async fn diagnose(
             let keys = hidden::key_warning(settings, &columns);
             findings.extend(keys.map(|message| warning(message, "")));
         }
+        let names = avro::column_name_warning(&session, settings).await?;
+        findings.extend(names.map(|message| warning(message, "")));
         if !slot.exists {
             findings.extend(find_old_transaction(&session).await?);
         }

@@ -20,11 +20,11 @@ const LISTED_MAX: usize = 5;
 pub(crate) struct CatalogColumn {
     table_id: u32,
     number: i16,
-    schema: String,
-    table: String,
+    pub(crate) schema: String,
+    pub(crate) table: String,
     pub(crate) name: String,
     /// It is in the primary key, or else in the index of the replica identity.
-    is_key: bool,
+    pub(crate) is_key: bool,
 }
 
 /// The columns of the selected tables, table by table. None if the connector has no rule.
@@ -37,6 +37,14 @@ pub(crate) async fn all_columns(
     if !has_list && settings.columns.is_empty() {
         return Ok(Vec::new());
     }
+    captured_columns(session, settings).await
+}
+
+/// The columns of the selected tables, table by table.
+pub(crate) async fn captured_columns(
+    session: &Session,
+    settings: &ConnectorSettings,
+) -> Result<Vec<CatalogColumn>, PostgresError> {
     let tables = "SELECT c.oid, n.nspname, c.relname FROM pg_catalog.pg_class c \
                   JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p') \
                   AND c.relpersistence = 'p' AND n.nspname <> 'information_schema' AND left(n.nspname, 3) <> 'pg_'";
