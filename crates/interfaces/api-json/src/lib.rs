@@ -23,6 +23,7 @@ mod replicas;
 mod request_outcomes;
 mod scheduled;
 mod services;
+mod subjects;
 mod subscriptions;
 mod traces;
 mod transactions;
@@ -42,6 +43,7 @@ pub use scheduled::{
     FailedScheduledListBody, RedrivenScheduledBody, ScheduledBody, ScheduledListBody,
 };
 pub use services::{GraphBody, ServiceBody};
+pub use subjects::{RegistrySchemaBody, RegistrySubjectBody, SubjectLine, SubjectSettingsBody};
 pub use subscriptions::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};
 pub use traces::{MessageTraceBody, SearchedBody};
 pub use transactions::{TransactionBody, TransactionLine};

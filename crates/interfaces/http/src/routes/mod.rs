@@ -22,6 +22,7 @@ mod replicas;
 mod scheduled;
 mod schemas;
 mod services;
+mod subjects;
 mod subscriptions;
 mod topics;
 mod trace;
@@ -67,6 +68,7 @@ pub use self::metrics::MetricsText;
         (name = "scheduled", description = "Publish later"),
         (name = "topics", description = "List, describe, create, change and delete topics"),
         (name = "schemas", description = "JSON Schemas of topics"),
+        (name = "subjects", description = "Read the schema registry"),
         (name = "groups", description = "Consumer groups, their offsets and their lag"),
         (name = "transactions", description = "Write to several topics and commit offsets, all or nothing"),
         (name = "subscriptions", description = "Delivery of messages to HTTP endpoints and to queues"),
@@ -132,6 +134,10 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(replicas::moves, replicas::reassign))
         .routes(routes!(schemas::list, schemas::register))
         .routes(routes!(schemas::describe))
+        .routes(routes!(subjects::list))
+        .routes(routes!(subjects::describe))
+        .routes(routes!(subjects::describe_version))
+        .routes(routes!(subjects::describe_id))
         .routes(routes!(groups::list))
         .routes(routes!(groups::describe, groups::delete))
         .routes(routes!(groups::set_offsets))

@@ -11,6 +11,7 @@ use flotilla_client::ScheduledFilter;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::records::encoding::EncodeQuery;
 use super::records::publication::{IDEMPOTENCY_KEY, ReadPublication, read_publication};
 use super::records::publish::{Payload, read_payload};
 use super::records::warnings::warning_headers;
@@ -164,9 +165,11 @@ pub(crate) async fn schedule(
     State(state): State<HttpState>,
     Caller(caller): Caller,
     InPath(topic): InPath<String>,
+    InQuery(query): InQuery<EncodeQuery>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<(HeaderMap, Json<NewScheduledBody>), Problem> {
+    query.refuse()?;
     let topic = topic_name(&topic)?;
     let body = read_payload(&state, &caller, &topic, &headers, body).await?;
     let ReadPublication {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::groups::{OFFSETS_MAX, OffsetBody, group_id, read_offsets};
+use super::records::encoding::EncodeQuery;
 use super::records::publish::PublishedBody;
 use super::records::publish_many::RECORDS_MAX;
 use super::records::record::NewRecord;
@@ -73,9 +74,11 @@ pub(crate) async fn commit(
     State(state): State<HttpState>,
     Caller(caller): Caller,
     InPath(id): InPath<String>,
+    InQuery(query): InQuery<EncodeQuery>,
     _: NoDelay,
     request: Request,
 ) -> Result<(HeaderMap, Json<CommittedBody>), Problem> {
+    query.refuse()?;
     // Unlike elsewhere, `*` is refused too: the transaction does not exist yet.
     if request.headers().contains_key(header::IF_MATCH) {
         return Err(Problem::invalid(

@@ -18,7 +18,8 @@ use utoipa::{IntoParams, ToSchema};
 use super::all_partitions;
 use super::all_partitions::FIRST;
 use super::conditional::tagged;
-use super::memory::Room;
+use super::decoding::RecordDecoder;
+use super::memory::{Room, charge_for};
 use super::positions::Positions;
 use super::reader;
 use super::record::RecordBody;
@@ -58,6 +59,9 @@ pub(crate) struct FetchQuery {
     wait_ms: Option<u64>,
     /// Also return the records of open and aborted transactions.
     uncommitted: Option<bool>,
+    /// Add `key_decoded` and `value_decoded` to records that name a schema of the registry. The response can then have fewer
+    /// records.
+    decode: Option<bool>,
 }
 
 /// Records with their positions. If the topic has several partitions and all were read, `next` is the position for the
@@ -111,6 +115,7 @@ pub(crate) async fn fetch(
     let topic = topic_name(&topic)?;
     let closing = state.callers.closing();
     let client = reader(&caller.client, query.uncommitted);
+    let decoder = RecordDecoder::if_wanted(&caller.client, query.decode);
     let positions = query.take_positions();
     let is_of_one = query.partition.is_some() || query.offset.as_deref().is_some_and(is_offset);
     // Invalid parameters are refused before any request to the cluster.
@@ -150,14 +155,40 @@ pub(crate) async fn fetch(
         }
     };
     let end = (!is_of_all).then_some(fetched.high_watermark);
-    let body = serde_json::to_vec(&FetchedBody::new(&topic, partition, fetched, next));
+    let records = record_bodies(decoder.as_ref(), partition, &mut fetched, &mut next).await?;
+    let body = serde_json::to_vec(&FetchedBody::new(
+        &topic, partition, &fetched, records, next,
+    ));
     let mut body = Bytes::from(body.expect("invariant: records can be written as JSON"));
+    let lease = match lease {
+        None if decoder.is_some() => charge_for(body.len(), connection.as_ref()),
+        lease => lease,
+    };
     if let Some(mut lease) = lease {
         lease.settle(body.len());
         body = lease.attach(body);
     }
     let response = ([(header::CONTENT_TYPE, "application/json")], body);
     Ok(tagged(response, end))
+}
+
+/// Takes the records. If only a part of them is decoded, the positions are moved back to the others.
+async fn record_bodies(
+    decoder: Option<&RecordDecoder>,
+    partition: PartitionIndex,
+    fetched: &mut FetchedRecords,
+    next: &mut Option<Positions>,
+) -> Result<Vec<RecordBody>, Problem> {
+    let records = std::mem::take(&mut fetched.records);
+    let Some(decoder) = decoder else {
+        return Ok(records.into_iter().map(RecordBody::from).collect());
+    };
+    let (decoded, rest) = decoder.decode(records).await?;
+    if let Some(first) = rest.iter().find(|record| record.partition == partition) {
+        fetched.next = first.offset;
+    }
+    *next = next.take().map(|next| next.before(&rest));
+    Ok(decoded.into_iter().map(RecordBody::decoded).collect())
 }
 
 fn is_offset(text: &str) -> bool {
@@ -168,7 +199,8 @@ impl FetchedBody {
     fn new(
         topic: &TopicName,
         partition: PartitionIndex,
-        fetched: FetchedRecords,
+        fetched: &FetchedRecords,
+        records: Vec<RecordBody>,
         next: Option<Positions>,
     ) -> Self {
         Self {
@@ -179,7 +211,7 @@ impl FetchedBody {
             log_start_offset: fetched.log_start.get(),
             high_watermark: fetched.high_watermark.get(),
             next: next.map(|positions| positions.to_text()),
-            records: fetched.records.into_iter().map(RecordBody::from).collect(),
+            records,
         }
     }
 }

@@ -63,6 +63,11 @@ pub(super) fn spare_room(records: &[ConsumerRecord]) -> Option<Lease> {
     }
 }
 
+/// Counts decoded records, whose size was not known when the stored ones got their room.
+pub(super) fn charge_for(bytes: usize, connection: Option<&ConnectionHandle>) -> Option<Lease> {
+    (bytes >= COUNTED_BYTES_MIN).then(|| budget().http_records.charge(bytes, connection))
+}
+
 pub(super) fn bytes_of(records: &[ConsumerRecord]) -> usize {
     size_of_val(records) + records.iter().map(record_bytes).sum::<usize>()
 }

@@ -2,6 +2,8 @@
 
 mod all_partitions;
 mod conditional;
+mod decoding;
+pub(super) mod encoding;
 pub(crate) mod fetch;
 mod json_payload;
 mod memory;

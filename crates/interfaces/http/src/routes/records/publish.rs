@@ -12,15 +12,18 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::conditional;
+use super::encoding::{EncodeQuery, Encoding};
 use super::publication::{IDEMPOTENCY_KEY, ReadPublication, read_publication};
 use super::warnings::warning_headers;
 use crate::body::{ReadBody, declared_length};
-use crate::extract::{ConditionalCaller, InPath, NoDelay, admit, topic_name};
+use crate::extract::{ConditionalCaller, InPath, InQuery, NoDelay, admit, topic_name};
 use crate::problem::{Problem, ProblemCode};
 use crate::state::HttpState;
 
 /// Payloads up to this size are read without requesting the size limit of the topic.
 const SMALL_BYTES_MAX: usize = 64 << 10;
+/// An encoded payload begins with the id of its schema.
+const SCHEMA_PREFIX_BYTES: usize = 5;
 
 /// The payload of a record, byte for byte.
 #[derive(ToSchema)]
@@ -60,7 +63,7 @@ impl PublishedBody {
 
 /// Publish one record.
 ///
-/// The body is the payload. It is stored without changes and can have any media type. `Content-Type`, `traceparent`,
+/// The body is the payload. Without `encode`, it is stored without changes and can have any media type. `Content-Type`, `traceparent`,
 /// `tracestate` and the `ce-` headers of a CloudEvent become headers of the record. The response is sent when a majority of the replicas have the record on
 /// disk. `max_record_bytes` of the topic limits the total size of payload, key and headers. A body with
 /// `Content-Encoding` gzip, deflate or zstd is decompressed.
@@ -71,6 +74,7 @@ impl PublishedBody {
     tag = "records",
     params(
         ("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$"),
+        EncodeQuery,
         ("X-KB-MessageID" = Option<String>, Header, max_length = 256, description =
             "Message id. Only the first record with the same id is stored, within `deduplication_window_ms` of \
              the topic. Repeated requests get the position of the first record"),
@@ -102,6 +106,7 @@ pub(crate) async fn publish(
     State(state): State<HttpState>,
     ConditionalCaller(caller): ConditionalCaller,
     InPath(topic): InPath<String>,
+    InQuery(query): InQuery<EncodeQuery>,
     _: NoDelay,
     headers: HeaderMap,
     body: Body,
@@ -115,12 +120,15 @@ pub(crate) async fn publish(
         warnings,
     } = read_publication(topic.clone(), &headers, body.bytes.clone())?;
     admit(&state, &caller, Rate::Write, payload_bytes(&publication)).await?;
+    let encoding = Encoding::prepare(&query, &caller.client, &topic).await?;
+    let publication = encoding.apply(publication).await?;
+    let payload = publication.record.value.clone().unwrap_or_default();
     let published = match expected {
         Some(expected) => conditional::append(&caller, expected, vec![publication]).await?[0],
         None => caller.publisher.publish(publication).await?,
     };
     if published.duplicate && headers.contains_key(IDEMPOTENCY_KEY) {
-        refuse_other_body(&caller, &topic, &published, &body.bytes).await?;
+        refuse_other_body(&caller, &topic, &published, &payload, &encoding).await?;
     }
     let end = expected.map(|expected| expected.advance(1));
     let headers = warning_headers(warnings.iter().flatten());
@@ -148,6 +156,7 @@ async fn refuse_other_body(
     topic: &TopicName,
     published: &Published,
     body: &Bytes,
+    encoding: &Encoding,
 ) -> Result<(), Problem> {
     let (partition, offset) = (published.partition, published.offset);
     let start = OffsetSpec::Offset(offset);
@@ -160,8 +169,14 @@ async fn refuse_other_body(
         Err(error) if error.code() == ErrorCode::OffsetOutOfRange => return Ok(()),
         fetched => fetched?,
     };
+    // If the subject has got a new version since, the same JSON has other bytes.
+    let is_other = |stored: &[u8]| {
+        let is_other_version = encoding.is_on()
+            && stored.get(..SCHEMA_PREFIX_BYTES) != body.get(..SCHEMA_PREFIX_BYTES);
+        stored != body && !is_other_version
+    };
     match fetched.records.first() {
-        Some(first) if first.offset == offset && first.value.as_ref() != Some(body) => {
+        Some(first) if first.offset == offset && first.value.as_deref().is_none_or(is_other) => {
             let detail = format!(
                 "the record at offset {offset} of partition {partition} has the same key and another body; \
                  nothing is stored: use a new key for a new body"

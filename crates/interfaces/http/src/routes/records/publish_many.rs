@@ -13,11 +13,12 @@ use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use super::conditional;
+use super::encoding::{EncodeQuery, Encoding};
 use super::publish::PublishedBody;
 use super::record::NewRecord;
 use super::warnings::SecondsWarning;
 use crate::extract::{
-    AtMost, ConditionalCaller, InPath, NoDelay, admit, media_type, read_object, topic_name,
+    AtMost, ConditionalCaller, InPath, InQuery, NoDelay, admit, media_type, read_object, topic_name,
 };
 use crate::problem::{Problem, ProblemBody, ProblemCode};
 use crate::state::HttpState;
@@ -57,6 +58,7 @@ pub(crate) struct OutcomesBody {
     tag = "records",
     params(
         ("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$"),
+        EncodeQuery,
         ("If-Match" = Option<String>, Header, description =
             "Store only if the partition ends at this offset. Otherwise the request fails with 412"),
     ),
@@ -80,6 +82,7 @@ pub(crate) async fn publish_many(
     State(state): State<HttpState>,
     ConditionalCaller(caller): ConditionalCaller,
     InPath(topic): InPath<String>,
+    InQuery(query): InQuery<EncodeQuery>,
     _: NoDelay,
     headers: HeaderMap,
     body: Body,
@@ -105,14 +108,16 @@ pub(crate) async fn publish_many(
         split_array(&body.bytes)?
     };
     admit(&state, &caller, Rate::Write, body.bytes.len()).await?;
+    let encoding = Encoding::prepare(&query, &caller.client, &topic).await?;
     let mut warning = SecondsWarning::default();
     if let Some(expected) = expected {
-        let outcomes = append_at(&caller, &topic, expected, records, &mut warning).await?;
+        let outcomes =
+            append_at(&caller, &topic, expected, records, &encoding, &mut warning).await?;
         let end = expected.advance(outcomes.len() as u64);
         let response = (warning.into_headers(), respond(outcomes, is_ndjson));
         return Ok(conditional::tagged(response, Some(end)));
     }
-    let outcomes = publish_in_order(&caller, &topic, records, &mut warning).await;
+    let outcomes = publish_in_order(&caller, &topic, records, &encoding, &mut warning).await;
     Ok((warning.into_headers(), respond(outcomes, is_ndjson)).into_response())
 }
 
@@ -179,12 +184,13 @@ async fn publish_in_order(
     caller: &CallerClient,
     topic: &TopicName,
     records: Vec<&[u8]>,
+    encoding: &Encoding,
     warning: &mut SecondsWarning,
 ) -> Vec<OutcomeBody> {
     let mut submitted = Vec::with_capacity(records.len());
     // Records are parsed one at a time, because a parsed record needs more memory than its text.
     for record in records {
-        submitted.push(submit(caller, topic, record, warning).await);
+        submitted.push(submit(caller, topic, record, encoding, warning).await);
     }
     let mut outcomes = Vec::with_capacity(submitted.len());
     for one in submitted {
@@ -204,6 +210,7 @@ async fn append_at(
     topic: &TopicName,
     expected: Offset,
     records: Vec<&[u8]>,
+    encoding: &Encoding,
     warning: &mut SecondsWarning,
 ) -> Result<Vec<OutcomeBody>, Problem> {
     let (mut ids, mut publications) = (Vec::new(), Vec::new());
@@ -211,7 +218,7 @@ async fn append_at(
         let (id, publication) = read_record(record)?.into_publication(topic.clone())?;
         warning.note(publication.record.timestamp);
         ids.push(id);
-        publications.push(publication);
+        publications.push(encoding.apply(publication).await?);
     }
     let published = conditional::append(caller, expected, publications).await?;
     let bodies = ids.into_iter().zip(published);
@@ -223,10 +230,12 @@ async fn submit(
     caller: &CallerClient,
     topic: &TopicName,
     record: &[u8],
+    encoding: &Encoding,
     warning: &mut SecondsWarning,
 ) -> Result<(String, Submitted), Problem> {
     let (id, publication) = read_record(record)?.into_publication(topic.clone())?;
     warning.note(publication.record.timestamp);
+    let publication = encoding.apply(publication).await?;
     Ok((id, caller.publisher.submit(publication).await?))
 }
 

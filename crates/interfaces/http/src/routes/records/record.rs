@@ -8,11 +8,13 @@ use flotilla_client::{
     Timestamp, TopicName,
 };
 use flotilla_types::limits::RECORD_HEADERS_MAX;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 use uuid::Uuid;
 
+use super::decoding::{DecodedBody, DecodedRecord};
 use super::json_payload::payload_of;
 use super::warnings::SECONDS;
 use crate::extract::{AtMost, FromObject, read_time, topic_name};
@@ -67,6 +69,14 @@ pub(crate) struct NewRecord {
     /// Required in a transaction. Otherwise the topic of a record that was read. The path names the topic to publish to. Only a record with an `offset` can name another one.
     #[serde(default)]
     topic: Option<String>,
+    /// Of a record that was read with `decode`. It has no effect.
+    #[serde(default, rename = "key_decoded")]
+    #[schema(value_type = Option<Object>)]
+    _key_decoded: Option<IgnoredAny>,
+    /// Of a record that was read with `decode`. It has no effect.
+    #[serde(default, rename = "value_decoded")]
+    #[schema(value_type = Option<Object>)]
+    _value_decoded: Option<IgnoredAny>,
 }
 
 /// A header of a record. Several headers can have the same key.
@@ -107,6 +117,12 @@ pub(crate) struct RecordBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
     headers: Vec<HeaderBody>,
+    /// Only with `decode`, if the key names a schema.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_decoded: Option<DecodedBody>,
+    /// Only with `decode`, if the value names a schema.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_decoded: Option<DecodedBody>,
 }
 
 impl NewRecord {
@@ -277,6 +293,18 @@ impl From<ConsumerRecord> for RecordBody {
             value,
             value_base64,
             headers: record.headers.into_iter().map(HeaderBody::from).collect(),
+            key_decoded: None,
+            value_decoded: None,
+        }
+    }
+}
+
+impl RecordBody {
+    pub(super) fn decoded(decoded: DecodedRecord) -> Self {
+        Self {
+            key_decoded: decoded.key,
+            value_decoded: decoded.value,
+            ..decoded.record.into()
         }
     }
 }

@@ -21,6 +21,7 @@ use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 use utoipa::IntoParams;
 
+use super::decoding::{DecodedRecord, RecordDecoder};
 use super::fetch::read_offset_spec;
 use super::memory::{Room, bytes_of};
 use super::positions::Positions;
@@ -54,6 +55,8 @@ pub(crate) struct TailQuery {
     /// Token or API key, for browsers, whose `EventSource` cannot send `Authorization` (RFC 6750, section 2.3). The
     /// node does not log it, but proxies can log URLs. Use a token that expires soon and has read access only.
     access_token: Option<String>,
+    /// Add `key_decoded` and `value_decoded` to records that name a schema of the registry.
+    decode: Option<bool>,
 }
 
 /// Follow a topic.
@@ -120,6 +123,7 @@ struct Tail {
     records: (std::vec::IntoIter<ConsumerRecord>, Option<Lease>),
     connection: Option<ConnectionHandle>,
     positions: Positions,
+    decoder: Option<RecordDecoder>,
     tail_caller: TailCaller,
 }
 
@@ -161,6 +165,7 @@ impl Tail {
             records: Default::default(),
             connection: ConnectionHandle::current(),
             positions,
+            decoder: RecordDecoder::if_wanted(&caller.client, query.decode),
             tail_caller: TailCaller {
                 callers: state.callers.clone(),
                 credentials,
@@ -193,7 +198,7 @@ impl Tail {
     }
 
     /// The next record. Authenticates the caller again, because its credentials can expire. `None` when the node stops.
-    async fn next_record(&mut self) -> Result<Option<ConsumerRecord>, Problem> {
+    async fn next_record(&mut self) -> Result<Option<DecodedRecord>, Problem> {
         let closing = self.tail_caller.callers.closing().clone();
         if self.records.0.len() == 0 {
             let Some(read) = closing.run_until_cancelled(self.read_batch()).await else {
@@ -207,7 +212,11 @@ impl Tail {
             ..
         } = &self.tail_caller;
         callers.enter(credentials.borrowed()).await?;
-        Ok(self.records.0.next())
+        // One at a time, because the memory of the batch does not cover its JSON.
+        Ok(match (self.records.0.next(), &self.decoder) {
+            (Some(record), Some(decoder)) => decoder.decode(vec![record]).await?.0.pop(),
+            (record, _) => record.map(DecodedRecord::plain),
+        })
     }
 
     async fn read_batch(&mut self) -> Result<(), Problem> {
@@ -248,13 +257,14 @@ impl Tail {
         Ok(self.consumer.insert(consumer))
     }
 
-    fn on_record(&mut self, record: ConsumerRecord) -> Result<Event, axum::Error> {
+    fn on_record(&mut self, decoded: DecodedRecord) -> Result<Event, axum::Error> {
+        let record = &decoded.record;
         let next = record.offset.advance(1);
         self.positions.0.insert(record.partition, next);
         Event::default()
             .event("record")
             .id(self.positions.to_text())
-            .json_data(RecordBody::from(record))
+            .json_data(RecordBody::decoded(decoded))
     }
 }
 

@@ -1,9 +1,10 @@
 //! Which records a search selects, and how it returns them.
 
 use bytes::Bytes;
-use flotilla_client::ConsumerRecord;
+use flotilla_codec::Part;
 use flotilla_compute::{Share, is_abandoned};
-use flotilla_filter::{Facts, Filter};
+use flotilla_filter::{Evaluation, Facts, Filter, KeyFormat};
+use flotilla_json::{check_readable, quoted, without_spaces};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -11,16 +12,32 @@ use super::SearchQuery;
 use super::text::SearchedText;
 use crate::problem::Problem;
 use crate::routes::records::all_partitions::record_bytes;
+use crate::routes::records::decoding::{DecodedRecord, names_schema};
 use crate::routes::records::record::RecordBody;
 
 /// For the key, for the value, and for all headers together.
 const FIELD_BYTES_MAX: usize = 16 << 10;
+const REASON_BYTES_MAX: usize = 512;
 
 /// A record must meet all of them.
 pub(super) struct Conditions {
-    key: Option<String>,
+    key: Option<SearchedKey>,
     text: Option<SearchedText>,
     filter: Option<Filter>,
+}
+
+struct SearchedKey {
+    stored: String,
+    /// The key as JSON without spaces, if it is JSON, and as a JSON string.
+    decoded: Vec<String>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Match,
+    NoMatch,
+    /// With the reason.
+    Undecided(String),
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -29,7 +46,7 @@ pub(crate) struct FoundRecordBody {
     record: RecordBody,
     /// Of the key, the value and the headers, as they are stored.
     size_bytes: usize,
-    /// Only the first 16 KiB of the key, of the value, and of the headers are returned.
+    /// Only the first 16 KiB of the key, of the value, of their JSON, and of the headers are returned.
     truncated: bool,
 }
 
@@ -42,47 +59,176 @@ impl Conditions {
             None => Ok(None),
         };
         Ok(Self {
-            key: query.key.clone(),
+            key: query.key.as_deref().map(SearchedKey::new),
             text: query.text.as_deref().map(SearchedText::new),
             filter: filter.map_err(|error| Problem::invalid(format!("filter: {error}")))?,
         })
     }
 
-    pub(super) fn select(&self, record: &ConsumerRecord) -> Result<bool, Problem> {
-        let has_text = |text: &SearchedText| {
-            let headers = record.headers.iter().map(|header| &header.value);
-            let fields = [&record.key, &record.value].into_iter().chain(headers);
-            fields.flatten().any(|field| text.is_in(field))
-        };
-        let passes = |filter: &Filter| {
-            let facts = Facts {
-                topic: record.topic.as_str(),
-                partition: record.partition.get(),
-                offset: record.offset.get(),
-                publish_time: record.timestamp,
-                key: record.key.as_deref(),
-                headers: &record.headers,
-                value: record.value.as_deref(),
-            };
-            filter.evaluate_until(&facts, is_abandoned).map_err(|error| {
-                let (offset, partition) = (record.offset, record.partition);
-                Problem::invalid(format!(
-                    "filter: too expensive for offset {offset} of partition {partition}: {error}; \
-                     simplify it, or exclude that record"
-                ))
-            })
-        };
-        let has_key = |key: &String| record.key.as_deref() == Some(key.as_bytes());
-        let is_candidate =
-            self.key.as_ref().is_none_or(has_key) && self.text.as_ref().is_none_or(has_text);
-        Ok(is_candidate && self.filter.as_ref().map_or(Ok(true), passes)?)
+    /// One condition that is not met decides, even if another one cannot be checked.
+    pub(super) fn judge(&self, decoded: &DecodedRecord) -> Result<Verdict, Problem> {
+        let mut verdict = Verdict::Match;
+        if let Some(key) = &self.key {
+            verdict = judge_key(key, decoded);
+        }
+        if let Some(text) = &self.text
+            && verdict != Verdict::NoMatch
+        {
+            verdict = verdict.and(judge_text(text, decoded));
+        }
+        if let Some(filter) = &self.filter
+            && verdict != Verdict::NoMatch
+        {
+            verdict = verdict.and(judge_filter(filter, decoded)?);
+        }
+        Ok(verdict)
+    }
+}
+
+impl Verdict {
+    fn and(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::NoMatch, _) | (_, Self::NoMatch) => Self::NoMatch,
+            (Self::Match, verdict) | (verdict, _) => verdict,
+        }
+    }
+}
+
+impl SearchedKey {
+    fn new(key: &str) -> Self {
+        let mut decoded = vec![quoted(key)];
+        if check_readable(key).is_ok() {
+            decoded.push(without_spaces(key));
+        }
+        Self {
+            stored: key.to_owned(),
+            decoded,
+        }
+    }
+}
+
+fn judge_key(key: &SearchedKey, decoded: &DecodedRecord) -> Verdict {
+    let is_decoded_key = |json: &str| key.decoded.iter().any(|form| form == json);
+    if decoded.record.key.as_deref() == Some(key.stored.as_bytes())
+        || decoded.json(Part::Key).is_some_and(is_decoded_key)
+    {
+        return Verdict::Match;
+    }
+    unreadable(decoded, Part::Key).map_or(Verdict::NoMatch, Verdict::Undecided)
+}
+
+fn judge_text(text: &SearchedText, decoded: &DecodedRecord) -> Verdict {
+    let record = &decoded.record;
+    let headers = record.headers.iter().map(|header| header.value.as_deref());
+    let parts = Part::ALL.map(|part| content(decoded, part));
+    if parts
+        .into_iter()
+        .chain(headers)
+        .flatten()
+        .any(|field| text.is_in(field))
+    {
+        return Verdict::Match;
+    }
+    let reason = unreadable(decoded, Part::Value).or_else(|| unreadable(decoded, Part::Key));
+    reason.map_or(Verdict::NoMatch, Verdict::Undecided)
+}
+
+fn judge_filter(filter: &Filter, decoded: &DecodedRecord) -> Result<Verdict, Problem> {
+    let record = &decoded.record;
+    let [key, value] = match Part::ALL.map(|part| decoded.json_for_filter(part).transpose()) {
+        [Ok(key), Ok(value)] => [key, value],
+        [Err(error), _] | [_, Err(error)] => return Ok(Verdict::Undecided(error.to_string())),
+    };
+    let facts = Facts {
+        topic: record.topic.as_str(),
+        partition: record.partition.get(),
+        offset: record.offset.get(),
+        publish_time: record.timestamp,
+        key: key.as_ref().map(String::as_bytes).or(record.key.as_deref()),
+        headers: &record.headers,
+        value: value
+            .as_ref()
+            .map(String::as_bytes)
+            .or(record.value.as_deref()),
+    };
+    let key_format = if decoded.json(Part::Key).is_some() {
+        KeyFormat::Json
+    } else {
+        KeyFormat::Text
+    };
+    let evaluation = filter
+        .explain(&facts, key_format, is_abandoned)
+        .map_err(|error| {
+            let (offset, partition) = (record.offset, record.partition);
+            Problem::invalid(format!(
+                "filter: too expensive for offset {offset} of partition {partition}: {error}; \
+             simplify it, or exclude that record"
+            ))
+        })?;
+    if evaluation == Evaluation::True {
+        return Ok(Verdict::Match);
+    }
+    if filter.reads_key()
+        && let Some(reason) = unreadable(decoded, Part::Key)
+    {
+        return Ok(Verdict::Undecided(reason));
+    }
+    if filter.reads_message()
+        && let Some(reason) = unreadable(decoded, Part::Value)
+    {
+        let can_exclude = key_format == KeyFormat::Text || !filter.reads_key();
+        let is_excluded =
+            can_exclude && filter.evaluate_without_message(&facts, is_abandoned) == Some(false);
+        return Ok(if is_excluded {
+            Verdict::NoMatch
+        } else {
+            Verdict::Undecided(reason)
+        });
+    }
+    Ok(match evaluation {
+        // A tombstone has none of the fields that are searched for.
+        Evaluation::Error(_) if record.value.is_none() && filter.reads_message() => {
+            Verdict::NoMatch
+        }
+        Evaluation::Error(error) => Verdict::Undecided(format!("the filter fails: {error}")),
+        Evaluation::True | Evaluation::False => Verdict::NoMatch,
+    })
+}
+
+/// The JSON of a decoded part, or else its bytes.
+fn content(decoded: &DecodedRecord, part: Part) -> Option<&[u8]> {
+    let stored = match part {
+        Part::Key => &decoded.record.key,
+        Part::Value => &decoded.record.value,
+    };
+    decoded.json(part).map(str::as_bytes).or(stored.as_deref())
+}
+
+/// Why the conditions do not see the content of a part that names a schema.
+fn unreadable(decoded: &DecodedRecord, part: Part) -> Option<String> {
+    match decoded.part(part) {
+        Some(body) => {
+            let error = body.error.as_deref()?;
+            let shown = &error[..error.floor_char_boundary(REASON_BYTES_MAX)];
+            Some(format!("the {part} cannot be decoded: {shown}"))
+        }
+        None => names_schema(&decoded.record, part)
+            .then(|| format!("the {part} names a schema: search with decode=true")),
     }
 }
 
 impl FoundRecordBody {
     /// Also returns the size of what is left of the record.
-    pub(super) fn new(mut record: ConsumerRecord) -> (Self, usize) {
-        let size_bytes = record_bytes(&record);
+    pub(super) fn new(mut decoded: DecodedRecord) -> (Self, usize) {
+        let whole_json_bytes = decoded.json_bytes();
+        let parts = [&mut decoded.key, &mut decoded.value].into_iter().flatten();
+        for json in parts.filter_map(|part| part.json.as_mut()) {
+            json.truncate(json.floor_char_boundary(FIELD_BYTES_MAX));
+            json.shrink_to_fit();
+        }
+        let json_bytes = decoded.json_bytes();
+        let record = &mut decoded.record;
+        let size_bytes = record_bytes(record);
         cut(&mut record.key, FIELD_BYTES_MAX);
         cut(&mut record.value, FIELD_BYTES_MAX);
         let mut room = FIELD_BYTES_MAX;
@@ -93,13 +239,13 @@ impl FoundRecordBody {
             room = left - cut(&mut header.value, left);
             true
         });
-        let bytes = record_bytes(&record);
+        let bytes = record_bytes(record);
         let body = Self {
-            record: record.into(),
+            record: RecordBody::decoded(decoded),
             size_bytes,
-            truncated: bytes < size_bytes,
+            truncated: bytes < size_bytes || json_bytes < whole_json_bytes,
         };
-        (body, bytes)
+        (body, bytes + json_bytes)
     }
 }
 

@@ -8,6 +8,7 @@ mod merge;
 mod scan;
 mod selector;
 mod text;
+mod undecided;
 
 use axum::Json;
 use axum::extract::State;
@@ -20,6 +21,8 @@ use utoipa::{IntoParams, ToSchema};
 use self::conditions::{Conditions, FoundRecordBody};
 use self::scan::{Order, Scan, Source};
 use self::selector::Selector;
+use self::undecided::UndecidedBody;
+use super::decoding::RecordDecoder;
 use super::positions::Positions;
 use super::{reachable, reader};
 use crate::extract::{Caller, InPath, InQuery, read_time, topic_name};
@@ -59,6 +62,9 @@ pub(crate) struct SearchQuery {
     limit: Option<usize>,
     /// Also return the records of open and aborted transactions.
     uncommitted: Option<bool>,
+    /// Add `key_decoded` and `value_decoded` to records that name a schema of the registry. `key`, `text` and `filter` then
+    /// see the decoded JSON.
+    decode: Option<bool>,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -71,6 +77,9 @@ pub(crate) struct SearchBody {
     remaining: u64,
     /// Null if the search is complete.
     next: Option<String>,
+    /// Missing if there are no such records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    undecided: Option<UndecidedBody>,
 }
 
 /// Search a topic.
@@ -107,18 +116,23 @@ pub(crate) async fn search(
     let remaining = |scans: &[Scan]| scans.iter().map(Scan::remaining).sum::<u64>();
     let before = remaining(&scans);
     let place = state.searches.take(&share).await;
+    let decoder = RecordDecoder::if_wanted(&caller.client, query.decode);
     let source = Source {
         client,
         topic,
-        order: query.order,
-        selector: Selector::new(conditions, place, share),
+        selector: Selector::new(conditions, decoder, place, share),
         limit,
     };
     // A search reads many times, and others wait for its place meanwhile.
     let records = with_priority(Box::pin(merge::find(&source, &mut scans))).await?;
     let positions = scans.iter().map(|scan| (scan.partition, scan.position()));
     let remaining = remaining(&scans);
+    let mut undecided = UndecidedBody::default();
+    for scan in &scans {
+        scan.report_undecided(&mut undecided);
+    }
     Ok(Json(SearchBody {
+        undecided: (!undecided.is_empty()).then_some(undecided),
         records,
         scanned: before - remaining,
         remaining,

@@ -11,7 +11,8 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::conditions::FoundRecordBody;
-use super::selector::Selector;
+use super::selector::{Hit, Selector};
+use super::undecided::{Undecided, UndecidedBody};
 use crate::problem::Problem;
 use crate::routes::records::all_partitions::record_bytes;
 
@@ -36,7 +37,6 @@ pub(crate) enum Order {
 pub(super) struct Source {
     pub(super) client: Client,
     pub(super) topic: TopicName,
-    pub(super) order: Order,
     pub(super) selector: Selector,
     /// Maximum number of records in the response.
     pub(super) limit: usize,
@@ -51,13 +51,7 @@ pub(super) struct Scan {
     hits: VecDeque<Hit>,
     /// The timestamp of the last record that was searched.
     reached_ms: Option<i64>,
-}
-
-struct Hit {
-    offset: u64,
-    timestamp_ms: i64,
-    bytes: usize,
-    body: FoundRecordBody,
+    undecided: Undecided,
 }
 
 impl Scan {
@@ -69,6 +63,7 @@ impl Scan {
             window: WINDOW_FIRST,
             hits: VecDeque::new(),
             reached_ms: None,
+            undecided: Undecided::default(),
         }
     }
 
@@ -108,6 +103,10 @@ impl Scan {
         self.hits.iter().map(|hit| hit.bytes).sum()
     }
 
+    pub(super) fn report_undecided(&self, body: &mut UndecidedBody) {
+        body.add(self.partition, &self.undecided, &self.left());
+    }
+
     pub(super) fn take_hit(&mut self) -> Option<FoundRecordBody> {
         self.hits.pop_front().map(|hit| hit.body)
     }
@@ -125,8 +124,9 @@ impl Scan {
         };
         let (mut hits, mut bytes, mut times) = (VecDeque::new(), 0, Vec::new());
         let (mut start, mut spent) = (window.start, Duration::ZERO);
+        let mut undecided = Vec::new();
         while start < window.end {
-            let (records, next) = self.read(source, start..window.end).await?;
+            let (mut records, next) = self.read(source, start..window.end).await?;
             bytes += records.iter().map(record_bytes).sum::<usize>();
             times.extend(
                 [records.first(), records.last()]
@@ -134,9 +134,14 @@ impl Scan {
                     .flatten()
                     .map(|one| one.timestamp.as_millis()),
             );
-            let (selected, time) = select(source, records, hits_max).await?;
-            hits.extend(selected);
-            spent += time;
+            if self.order == Order::Newest {
+                records.reverse();
+            }
+            let mut selection = source.selector.select(records, hits_max).await?;
+            selection.hits.sort_by_key(|hit| hit.offset);
+            hits.extend(selection.hits);
+            undecided.extend(selection.undecided);
+            spent += selection.spent;
             // The log can only be read forwards, so the newest records of the window come last.
             if self.order == Order::Newest {
                 hits.drain(..hits.len().saturating_sub(hits_max));
@@ -157,6 +162,7 @@ impl Scan {
             Order::Newest => self.unread.end = last.map_or(window.start, |hit| hit.offset),
             Order::Oldest => self.unread.start = last.map_or(window.end, |hit| hit.offset + 1),
         }
+        self.note_undecided(undecided);
         let reached_ms = last
             .map(|hit| hit.timestamp_ms)
             .or_else(|| times.last().copied());
@@ -167,6 +173,18 @@ impl Scan {
         self.window = fitting.clamp(1, WINDOW_MAX.min(self.window * WINDOW_GROWTH));
         self.hits = hits;
         Ok(())
+    }
+
+    /// A window can end early. Its other records are searched again.
+    fn note_undecided(&mut self, mut undecided: Vec<(u64, String)>) {
+        undecided.retain(|(offset, _)| !self.unread.contains(offset));
+        undecided.sort_unstable_by_key(|(offset, _)| *offset);
+        if self.order == Order::Newest {
+            undecided.reverse();
+        }
+        for (offset, reason) in undecided {
+            self.undecided.add(offset, reason);
+        }
     }
 
     /// Reads the first records of a range. Also returns the offset after them.
@@ -195,29 +213,4 @@ impl Scan {
         let next = Some(fetched.next.get()).filter(|next| *next > offsets.start);
         Ok((fetched.records, next.unwrap_or(offsets.end)))
     }
-}
-
-/// The selected records that the search reaches first, in the order of their offsets, and the time that it took to select them.
-async fn select(
-    source: &Source,
-    mut records: Vec<ConsumerRecord>,
-    hits_max: usize,
-) -> Result<(Vec<Hit>, Duration), Problem> {
-    if source.order == Order::Newest {
-        records.reverse();
-    }
-    let (selected, spent) = source.selector.select(records, hits_max).await?;
-    let hits = selected.into_iter().map(|record| {
-        let (offset, timestamp_ms) = (record.offset.get(), record.timestamp.as_millis());
-        let (body, bytes) = FoundRecordBody::new(record);
-        Hit {
-            offset,
-            timestamp_ms,
-            bytes,
-            body,
-        }
-    });
-    let mut hits: Vec<_> = hits.collect();
-    hits.sort_by_key(|hit| hit.offset);
-    Ok((hits, spent))
 }

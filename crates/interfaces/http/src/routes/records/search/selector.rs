@@ -4,17 +4,23 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_client::ConsumerRecord;
+use flotilla_codec::Schemas;
 use flotilla_compute::{Place, Share, is_abandoned};
 use tokio::sync::Mutex;
 
-use super::conditions::Conditions;
+use super::conditions::{Conditions, FoundRecordBody, Verdict};
 use crate::problem::Problem;
+use crate::routes::records::decoding::{DecodedRecord, RecordDecoder};
 
 /// A request fails when its conditions have taken this long.
 const SELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Uses one thread at a time, however many partitions are searched.
-pub(super) struct Selector(Arc<Mutex<Work>>, Share);
+pub(super) struct Selector {
+    work: Arc<Mutex<Work>>,
+    decoder: Option<RecordDecoder>,
+    share: Share,
+}
 
 struct Work {
     conditions: Conditions,
@@ -23,43 +29,115 @@ struct Work {
     _place: Place,
 }
 
+#[derive(Default)]
+pub(super) struct Selection {
+    pub(super) hits: Vec<Hit>,
+    /// Offsets, with the reasons.
+    pub(super) undecided: Vec<(u64, String)>,
+    /// The time that it took to select them.
+    pub(super) spent: Duration,
+}
+
+pub(super) struct Hit {
+    pub(super) offset: u64,
+    pub(super) timestamp_ms: i64,
+    pub(super) bytes: usize,
+    pub(super) body: FoundRecordBody,
+}
+
 impl Selector {
-    pub(super) fn new(conditions: Conditions, place: Place, share: Share) -> Self {
-        Self(
-            Arc::new(Mutex::new(Work {
-                conditions,
-                spent: Duration::ZERO,
-                _place: place,
-            })),
+    pub(super) fn new(
+        conditions: Conditions,
+        decoder: Option<RecordDecoder>,
+        place: Place,
+        share: Share,
+    ) -> Self {
+        let work = Work {
+            conditions,
+            spent: Duration::ZERO,
+            _place: place,
+        };
+        Self {
+            work: Arc::new(Mutex::new(work)),
+            decoder,
             share,
-        )
+        }
     }
 
-    /// The first `count_max` records that meet the conditions, and the time that it took to find them.
+    /// The first `count_max` records that meet the conditions.
     pub(super) async fn select(
         &self,
-        records: Vec<ConsumerRecord>,
+        mut records: Vec<ConsumerRecord>,
         count_max: usize,
-    ) -> Result<(Vec<ConsumerRecord>, Duration), Problem> {
-        let mut work = Arc::clone(&self.0).lock_owned().await;
-        let selected = flotilla_compute::run(&self.1, move || {
-            let (began, mut selected) = (Instant::now(), Vec::new());
-            for record in records {
-                if selected.len() == count_max || is_abandoned() {
-                    break;
+    ) -> Result<Selection, Problem> {
+        let mut selection = Selection::default();
+        while !records.is_empty() && selection.hits.len() < count_max {
+            // Scans take turns, so that they do not all read the same schema.
+            let mut work = Arc::clone(&self.work).lock_owned().await;
+            let began = Instant::now();
+            let (schemas, rest) = match &self.decoder {
+                Some(decoder) => {
+                    let (schemas, count) = decoder.load(&records).await;
+                    (Some(schemas), records.split_off(count))
                 }
-                if work.spent + began.elapsed() > SELECTION_TIMEOUT {
-                    return Err(too_slow());
-                }
-                if work.conditions.select(&record)? {
-                    selected.push(record);
-                }
+                None => (None, Vec::new()),
+            };
+            if !rest.is_empty() {
+                // Each of these records can name another schema.
+                work.spent += began.elapsed();
+                selection.spent += began.elapsed();
             }
-            let spent = began.elapsed();
-            work.spent += spent;
-            Ok((selected, spent))
-        });
-        selected.await?
+            let round = std::mem::replace(&mut records, rest);
+            let selected = flotilla_compute::run(&self.share, move || {
+                work.select(round, schemas.as_ref(), count_max, &mut selection)?;
+                Ok::<_, Problem>(selection)
+            });
+            selection = selected.await??;
+        }
+        Ok(selection)
+    }
+}
+
+impl Work {
+    fn select(
+        &mut self,
+        records: Vec<ConsumerRecord>,
+        schemas: Option<&Schemas>,
+        count_max: usize,
+        selection: &mut Selection,
+    ) -> Result<(), Problem> {
+        let began = Instant::now();
+        for record in records {
+            if selection.hits.len() == count_max || is_abandoned() {
+                break;
+            }
+            if self.spent + began.elapsed() > SELECTION_TIMEOUT {
+                return Err(too_slow());
+            }
+            let offset = record.offset.get();
+            let timestamp_ms = record.timestamp.as_millis();
+            let decoded = match schemas {
+                Some(schemas) => DecodedRecord::new(record, schemas),
+                None => DecodedRecord::plain(record),
+            };
+            match self.conditions.judge(&decoded)? {
+                Verdict::Match => {
+                    let (body, bytes) = FoundRecordBody::new(decoded);
+                    selection.hits.push(Hit {
+                        offset,
+                        timestamp_ms,
+                        bytes,
+                        body,
+                    });
+                }
+                Verdict::Undecided(reason) => selection.undecided.push((offset, reason)),
+                Verdict::NoMatch => {}
+            }
+        }
+        let spent = began.elapsed();
+        self.spent += spent;
+        selection.spent += spent;
+        Ok(())
     }
 }
 
