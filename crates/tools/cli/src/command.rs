@@ -26,6 +26,7 @@ use crate::scheduled::{self, ScheduledCommand};
 use crate::schemas::{self, SchemaCommand};
 use crate::services::{self, ServiceCommand};
 use crate::standby::{self, StandbyCommand};
+use crate::subjects::{self, SubjectCommand};
 use crate::subscriptions::{self, SubscriptionCommand};
 use crate::topics::{self, TopicCommand};
 use crate::trace::{self, TraceArgs};
@@ -38,9 +39,12 @@ pub enum ClientCommand {
     /// Create, describe, change and delete topics
     #[command(subcommand, after_help = Exit::HELP)]
     Topic(TopicCommand),
-    /// Create, update, check and list the schemas of topics
+    /// Manage the JSON Schemas of topics, and import a schema registry
     #[command(subcommand, after_help = Exit::HELP)]
     Schema(SchemaCommand),
+    /// Manage the Avro, Protobuf and JSON Schemas of the schema registry
+    #[command(subcommand, after_help = Exit::HELP)]
+    Subject(SubjectCommand),
     /// Create, change and delete topics according to a topics file
     ///
     /// All changes are made together, or none.
@@ -210,6 +214,7 @@ async fn dispatch(
     let work = match command {
         ClientCommand::Topic(command) => topics::run(command, context).boxed(),
         ClientCommand::Schema(command) => schemas::run(command, context).boxed(),
+        ClientCommand::Subject(command) => subjects::run(command, context).boxed(),
         ClientCommand::Apply(args) => manifests::apply(args, context).boxed(),
         ClientCommand::Diff(args) => manifests::diff(args, context).boxed(),
         ClientCommand::Export(args) => manifests::export(args, context).boxed(),

@@ -24,6 +24,16 @@ pub(crate) const fn of_reason(reason: ErrorReason) -> Option<&'static str> {
         }
         ErrorReason::AdministratorOnly => Some("use the key of an administrator"),
         ErrorReason::TooManyReceivers => Some("`subscription leases` shows the workers that wait"),
+        ErrorReason::SubjectNotFound | ErrorReason::SchemaNotFound => {
+            Some("`subject list --deleted` shows the subjects, `subject register` adds a schema")
+        }
+        ErrorReason::VersionNotFound => Some("`subject list SUBJECT --deleted` shows the versions"),
+        ErrorReason::SubjectSoftDeleted | ErrorReason::VersionSoftDeleted => {
+            Some("`subject delete --permanent` removes what is softly deleted")
+        }
+        ErrorReason::SubjectNotSoftDeleted | ErrorReason::VersionNotSoftDeleted => {
+            Some("run `subject delete` without --permanent first")
+        }
         ErrorReason::ArchiveUnavailable => Some("`archive status` shows the state of the archive"),
         _ => None,
     }
@@ -99,7 +109,9 @@ pub(crate) const fn of(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::ProducerFenced => {
             Some("a newer producer with the same identity has replaced this one")
         }
-        ErrorCode::RecordInvalid => Some("`schema list TOPIC` shows the schema versions"),
+        ErrorCode::RecordInvalid => Some(
+            "`schema list TOPIC` shows the schema versions; for a topic with subjects, `produce --encode` encodes JSON",
+        ),
         ErrorCode::ResultUnknown => {
             Some("the request may have been applied: check the result before you retry")
         }

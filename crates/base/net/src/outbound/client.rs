@@ -38,7 +38,7 @@ pub struct OutboundClient {
     pool: Arc<Pool>,
 }
 
-/// A `POST` request.
+/// A request. It is a `POST`, except in [`OutboundClient::get_up_to`].
 #[derive(Clone, Debug)]
 pub struct OutboundRequest {
     pub url: String,
@@ -152,7 +152,8 @@ impl OutboundClient {
 
     /// Fails if the body of the response is late or cut off.
     pub async fn post(&self, request: OutboundRequest) -> Result<OutboundResponse, OutboundError> {
-        self.exchange(Method::POST, request).await
+        self.exchange(Method::POST, request, RESPONSE_BYTES_MAX)
+            .await
     }
 
     /// Like [`post`](Self::post), for a caller that needs only the status and the headers. The response has as much of its body
@@ -162,7 +163,11 @@ impl OutboundClient {
         request: OutboundRequest,
     ) -> Result<OutboundResponse, OutboundError> {
         let (mut response, body) = self.send(Method::POST, request).await?;
-        let _ = time::timeout(OPTIONAL_BODY_TIMEOUT, read(body, &mut response.body)).await;
+        let _ = time::timeout(
+            OPTIONAL_BODY_TIMEOUT,
+            read(body, &mut response.body, RESPONSE_BYTES_MAX),
+        )
+        .await;
         Ok(response)
     }
 
@@ -177,18 +182,28 @@ impl OutboundClient {
             body: Bytes::new(),
             time_limit,
         };
-        self.exchange(Method::GET, request).await
+        self.get_up_to(request, RESPONSE_BYTES_MAX).await
+    }
+
+    /// Sends the request as a `GET`, and reads the first `bytes_max` bytes of the body.
+    pub async fn get_up_to(
+        &self,
+        request: OutboundRequest,
+        bytes_max: usize,
+    ) -> Result<OutboundResponse, OutboundError> {
+        self.exchange(Method::GET, request, bytes_max).await
     }
 
     async fn exchange(
         &self,
         method: Method,
         request: OutboundRequest,
+        bytes_max: usize,
     ) -> Result<OutboundResponse, OutboundError> {
         let time_limit = request.time_limit;
         let deadline = Instant::now() + time_limit;
         let (mut response, body) = self.send(method, request).await?;
-        match time::timeout_at(deadline, read(body, &mut response.body)).await {
+        match time::timeout_at(deadline, read(body, &mut response.body, bytes_max)).await {
             Ok(Ok(())) => Ok(response),
             Ok(Err(error)) => Err(OutboundError::Failed(ErrorChain(&error).to_string())),
             Err(_) => Err(OutboundError::TimedOut(time_limit)),
@@ -241,12 +256,16 @@ impl OutboundClient {
 }
 
 /// Appends the beginning of the body. What has arrived stays if this is cancelled.
-async fn read(mut body: Incoming, bytes: &mut Vec<u8>) -> Result<(), hyper::Error> {
-    while bytes.len() < RESPONSE_BYTES_MAX
+async fn read(
+    mut body: Incoming,
+    bytes: &mut Vec<u8>,
+    bytes_max: usize,
+) -> Result<(), hyper::Error> {
+    while bytes.len() < bytes_max
         && let Some(frame) = body.frame().await
     {
         let chunk = frame?.into_data().unwrap_or_default();
-        let room = RESPONSE_BYTES_MAX - bytes.len();
+        let room = bytes_max - bytes.len();
         bytes.extend_from_slice(&chunk[..chunk.len().min(room)]);
     }
     Ok(())

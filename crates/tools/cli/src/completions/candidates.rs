@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use clap::{Arg, Args, Command, FromArgMatches, ValueHint};
 use clap_complete::{ArgValueCompleter, CompletionCandidate};
-use flotilla_client::{Admin, ClientError, GroupId, SubscriptionSettings, TopicName, WorkName};
+use flotilla_client::internal::subjects::{self, SubjectName};
+use flotilla_client::{Client, ClientError, GroupId, SubscriptionSettings, TopicName, WorkName};
 use flotilla_config::topic_spelling::own_keys;
 
 use super::bash::joined;
@@ -43,6 +44,7 @@ enum Names {
     Groups,
     Subscriptions,
     Connectors,
+    Subjects,
 }
 
 /// Arguments are recognised by their types, so a new command needs nothing here.
@@ -79,6 +81,7 @@ impl Candidates {
             ("config", Some(Subject::Subscription)) => Self::SubscriptionKeys("="),
             ("reset", Some(Subject::Subscription)) => Self::SubscriptionKeys(""),
             _ if has_type::<TopicName>(arg) => Self::Names(Names::Topics),
+            _ if has_type::<SubjectName>(arg) => Self::Names(Names::Subjects),
             _ if has_type::<GroupId>(arg) => Self::Names(Names::Groups),
             (_, Some(Subject::Subscription)) if has_type::<WorkName>(arg) => {
                 Self::Names(Names::Subscriptions)
@@ -118,7 +121,7 @@ impl Names {
             .enable_all()
             .build()
             .ok()?;
-        let listing = Box::pin(async { self.list(&global.admin().await.ok()?).await.ok() });
+        let listing = Box::pin(async { self.list(&global.connect().await.ok()?).await.ok() });
         let names =
             runtime.block_on(async { tokio::time::timeout(CLUSTER_TIMEOUT, listing).await });
         // A lookup of a host name may still block a thread.
@@ -126,8 +129,13 @@ impl Names {
         names.ok()?
     }
 
-    async fn list(self, admin: &Admin) -> Result<Vec<String>, ClientError> {
+    async fn list(self, client: &Client) -> Result<Vec<String>, ClientError> {
+        let admin = client.admin();
         Ok(match self {
+            Self::Subjects => {
+                let listed = subjects::list(client, "").await?.subjects;
+                listed.into_iter().map(|subject| subject.name).collect()
+            }
             Self::Topics => admin
                 .list_topics()
                 .await?

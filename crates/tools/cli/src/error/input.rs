@@ -27,6 +27,8 @@ pub(crate) enum InputError {
     Timestamp { found: String },
     #[error("timestamp must be milliseconds since 1970, but {found} looks like seconds")]
     Seconds { found: i64 },
+    #[error(transparent)]
+    Encode(#[from] flotilla_codec::RecordEncodeError),
     #[error("the line exceeds the limit of {bytes_max} bytes")]
     TooLong { bytes_max: usize },
 }

@@ -1,6 +1,7 @@
 //! Errors of commands, with their codes and hints.
 
 mod input;
+mod registry;
 
 use std::io;
 use std::path::Path;
@@ -14,6 +15,7 @@ use crate::hint;
 use crate::wrong_port::WrongPort;
 
 pub(crate) use self::input::InputError;
+pub(crate) use self::registry::RegistryError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CommandError {
@@ -29,6 +31,12 @@ pub(crate) enum CommandError {
     },
     #[error(transparent)]
     WrongPort(#[from] WrongPort),
+    #[error("cannot read the registry at {url}")]
+    Registry {
+        url: String,
+        #[source]
+        source: RegistryError,
+    },
     #[error("there is no context {name}")]
     UnknownContext { name: String },
     /// Invalid arguments that clap does not detect.
@@ -152,6 +160,7 @@ impl CommandError {
                 _ => Exit::of(source.code()),
             },
             Self::WrongPort(_) => Exit::Unavailable,
+            Self::Registry { source, .. } => source.exit(),
             Self::UnknownContext { .. } => Exit::NotFound,
             Self::Usage { .. } | Self::File { .. } => Exit::Usage,
             Self::Exists { .. } | Self::Occupied { .. } => Exit::Conflict,
@@ -178,6 +187,7 @@ impl CommandError {
         match self {
             Self::Cluster { source, .. } => source.code().as_str(),
             Self::WrongPort(_) => "WRONG_PORT",
+            Self::Registry { .. } => "REGISTRY_UNREADABLE",
             Self::UnknownContext { .. } => "UNKNOWN_CONTEXT",
             Self::Usage { .. } => "USAGE",
             Self::Input { .. } => "INPUT_MALFORMED",
@@ -211,6 +221,7 @@ impl CommandError {
             Self::WrongPort(_) => {
                 Some("give --bootstrap the port in listen.client, which is 7400 by default")
             }
+            Self::Registry { source, .. } => source.hint(),
             Self::UnknownContext { .. } => {
                 Some("`context list` shows the contexts, `context set` saves one")
             }
@@ -231,6 +242,7 @@ impl CommandError {
         match self {
             Self::Cluster { source, .. } => source.is_definite(),
             Self::WrongPort(_)
+            | Self::Registry { .. }
             | Self::UnknownContext { .. }
             | Self::Usage { .. }
             | Self::File { .. }
@@ -245,6 +257,7 @@ impl CommandError {
     pub(crate) fn is_retryable(&self) -> bool {
         match self {
             Self::Cluster { source, .. } => source.is_retryable(),
+            Self::Registry { source, .. } => source.is_transient(),
             Self::WrongPort(_)
             | Self::UnknownContext { .. }
             | Self::Usage { .. }

@@ -20,7 +20,7 @@ Examples:
 #[rustfmt::skip]
 const GROUPS: &[(&str, &[&str])] = &[
     ("Run nodes", &["dev", "server"]),
-    ("Topics and records", &["topic", "produce", "consume", "group", "schema", "transaction"]),
+    ("Topics and records", &["topic", "produce", "consume", "group", "schema", "subject", "transaction"]),
     ("Topics files", &["apply", "diff", "export", "validate"]),
     ("Applications", &["subscription", "scheduled", "connector", "service", "trace", "job"]),
     ("Operations", &["doctor", "cluster", "support-bundle", "generate", "bench"]),

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::consume_arguments::ConsumeArgs;
 use super::consume_group::consume_group;
+use super::decoding::{DecodedParts, Decoding};
 use super::growing_topic::GrowingTopic;
 use super::print_format::PrintFormat;
 use super::record_json::RecordJson;
@@ -21,6 +22,8 @@ use crate::{Exit, GlobalOptions, Io, Output};
 
 /// Maximum number of records in one poll. They are already in memory; this limits the memory for the decoded records.
 const POLL_RECORDS_MAX: usize = 4_096;
+/// Decoded records can be much larger than the stored ones, so they are written when this many bytes have come together.
+const PAGE_BYTES: usize = 1 << 20;
 /// The records are printed, so a cluster that does not respond must not delay the exit.
 const ENDS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -43,11 +46,12 @@ pub(crate) async fn consume(
         mut consumer,
         partitions,
     } = io.interrupt.unless_raised(preparing).await?;
+    let decoding = Decoding::new(args.decode, &client);
     let printed = if args.follow && args.partitions.is_empty() {
         let mut growing = GrowingTopic::new(consumer, client.admin(), topic.clone(), partitions);
-        print_records(&mut growing, &style, args.count, io).await
+        print_records(&mut growing, &style, decoding, args.count, io).await
     } else {
-        let printed = print_records(&mut consumer, &style, args.count, io).await;
+        let printed = print_records(&mut consumer, &style, decoding, args.count, io).await;
         if matches!(printed, Ok(Exit::Done))
             && args.count.is_none()
             && has_unread(&client, &consumer, topic).await
@@ -130,11 +134,13 @@ impl Style {
     }
 
     /// Appends the record to `page`.
-    fn print(&self, record: &ConsumerRecord, page: &mut Vec<u8>) {
+    fn print(&self, record: &ConsumerRecord, decoded: DecodedParts, page: &mut Vec<u8>) {
         match self {
-            Self::Text(format) => format.print(record, page),
+            Self::Text(format) => {
+                format.print(decoded.applied_to(record).as_ref().unwrap_or(record), page)
+            }
             Self::Json => {
-                serde_json::to_writer(&mut *page, &RecordJson::from(record))
+                serde_json::to_writer(&mut *page, &RecordJson::decoded(record, &decoded))
                     .expect("strings and numbers always serialize, and memory takes them");
                 page.push(b'\n');
             }
@@ -198,6 +204,7 @@ async fn has_unread(client: &Client, consumer: &Consumer, topic: &TopicName) -> 
 pub(super) async fn print_records(
     source: &mut impl Source,
     style: &Style,
+    mut decoding: Decoding,
     count: Option<u64>,
     io: &mut Io,
 ) -> Result<Exit, ConsumeError> {
@@ -223,9 +230,18 @@ pub(super) async fn print_records(
             break;
         }
         left -= records.len() as u64;
+        // An interruption does not end this wait, because a group commits the offsets of all polled records.
+        let schemas = decoding.load(&records).await;
         page.clear();
         for record in &records {
-            style.print(record, &mut page);
+            let decoded = decoding.decode(record, &schemas, output).map_err(|error| {
+                ConsumeError::Local(CommandError::cluster("read the schema of a record")(error))
+            })?;
+            style.print(record, decoded, &mut page);
+            if page.len() >= PAGE_BYTES {
+                output.data(&page).map_err(ConsumeError::Local)?;
+                page.clear();
+            }
         }
         output.data(&page).map_err(ConsumeError::Local)?;
         // The records must be visible before the next wait, which can be long.
@@ -332,7 +348,14 @@ mod tests {
             interrupt,
             user: None,
         };
-        let exit = print_records(&mut script, &offsets(), count, &mut io).await;
+        let exit = print_records(
+            &mut script,
+            &offsets(),
+            Decoding::Off { has_hinted: false },
+            count,
+            &mut io,
+        )
+        .await;
         (exit, captured.data())
     }
 
@@ -373,8 +396,8 @@ mod tests {
     #[test]
     fn json_has_one_object_per_line() {
         let mut page = Vec::new();
-        Style::Json.print(&record(), &mut page);
-        Style::Json.print(&record(), &mut page);
+        Style::Json.print(&record(), DecodedParts::default(), &mut page);
+        Style::Json.print(&record(), DecodedParts::default(), &mut page);
         let page = String::from_utf8(page).unwrap();
         assert_eq!(page.lines().count(), 2);
         assert!(

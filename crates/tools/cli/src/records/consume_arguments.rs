@@ -55,6 +55,10 @@ pub struct ConsumeArgs {
     /// %h headers, %% percent sign, and the escape sequences \n \t \r \0 \\ [default: %v\n]
     #[arg(long, value_name = "FORMAT", value_parser = PrintFormat::parse)]
     pub(super) format: Option<PrintFormat>,
+    /// Print keys and values that name a schema of the registry as JSON. If one cannot be decoded, it is printed as it is
+    /// stored, with a warning
+    #[arg(long)]
+    pub(super) decode: bool,
     /// Read from replicas in this zone (node.zone) where there are current ones [default: from the leaders]
     #[arg(long, value_name = "ZONE")]
     zone: Option<String>,

@@ -6,6 +6,7 @@ use flotilla_client::{
 
 use super::consume::{ConsumeError, Style, print_records};
 use super::consume_arguments::ConsumeArgs;
+use super::decoding::Decoding;
 use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io};
 
@@ -26,10 +27,11 @@ pub(super) async fn consume_group(
     let joining = async {
         let client = args.connect(global, &mut io.output).await?;
         let consumer = client.group_consumer(config);
-        consumer.map_err(CommandError::cluster(operation.clone()))
+        let consumer = consumer.map_err(CommandError::cluster(operation.clone()))?;
+        Ok((consumer, Decoding::new(args.decode, &client)))
     };
-    let mut consumer = io.interrupt.unless_raised(joining).await?;
-    let printed = print_records(&mut consumer, style, args.count, io).await;
+    let (mut consumer, decoding) = io.interrupt.unless_raised(joining).await?;
+    let printed = print_records(&mut consumer, style, decoding, args.count, io).await;
     let is_all_printed = !matches!(printed, Err(ConsumeError::Local(_)));
     let ending = end(consumer, is_all_printed, group);
     let ended = io.interrupt.unless_raised(ending).await;

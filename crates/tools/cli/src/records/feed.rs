@@ -1,6 +1,7 @@
 //! The first half of `produce`: reads lines and sends them as records.
 
 use flotilla_client::{ClientError, ErrorCode, ProducerRecord};
+use flotilla_codec::RecordEncoder;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -31,6 +32,7 @@ pub(super) enum Fed<D> {
 pub(super) struct Feeder<S: Sink> {
     pub(super) lines: Lines,
     pub(super) reader: RecordReader,
+    pub(super) encoder: Option<RecordEncoder>,
     pub(super) sink: S,
     pub(super) rate: Option<Rate>,
     pub(super) on_error: OnError,
@@ -81,7 +83,7 @@ impl<S: Sink> Feeder<S> {
                 Ok(line) => line?,
                 Err(error) => return Some(Fed::Broken(error)),
             };
-            match self.reader.read(bytes) {
+            match self.read(bytes) {
                 Ok(Some(record)) => return Some(self.send(number, record).await),
                 Ok(None) => {}
                 Err(error) => {
@@ -92,6 +94,14 @@ impl<S: Sink> Feeder<S> {
                 }
             }
         }
+    }
+
+    fn read(&self, line: bytes::Bytes) -> Result<Option<ProducerRecord>, InputError> {
+        let mut record = self.reader.read(line)?;
+        if let (Some(record), Some(encoder)) = (&mut record, &self.encoder) {
+            encoder.encode(record)?;
+        }
+        Ok(record)
     }
 
     async fn send(&self, line: u64, record: ProducerRecord) -> Fed<S::Delivery> {

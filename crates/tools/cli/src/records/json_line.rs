@@ -37,6 +37,13 @@ pub(super) struct JsonLine<'a> {
     #[serde(rename = "topic")]
     _topic: Option<String>,
     offset: Option<u64>,
+    /// `consume --decode` prints these. With an id, a string or `null` is a JSON value like any other.
+    key_schema_id: Option<u32>,
+    value_schema_id: Option<u32>,
+    #[serde(rename = "key_decode_error")]
+    _key_decode_error: Option<String>,
+    #[serde(rename = "value_decode_error")]
+    _value_decode_error: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -67,6 +74,12 @@ impl<'a> JsonLine<'a> {
         record.key = read_bytes("key", self.key, self.key_base64)?.flatten();
         record.value = read_bytes("value", self.value, self.value_base64)?
             .ok_or(InputError::Missing { field: "value" })?;
+        if let (Some(json), Some(_)) = (self.key, self.key_schema_id) {
+            record.key = Some(without_spaces(json.get()).into());
+        }
+        if let (Some(json), Some(_)) = (self.value, self.value_schema_id) {
+            record.value = Some(without_spaces(json.get()).into());
+        }
         record.timestamp = self.timestamp.map(read_timestamp).transpose()?;
         let millis = record.timestamp.map_or(0, Timestamp::as_millis);
         // Retention would delete the record immediately. A record with an offset is a copy, and its timestamp is kept.

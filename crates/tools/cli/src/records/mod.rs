@@ -3,6 +3,7 @@
 mod consume;
 mod consume_arguments;
 mod consume_group;
+mod decoding;
 #[cfg(test)]
 mod fake_sink;
 mod feed;

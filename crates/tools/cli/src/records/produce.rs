@@ -15,7 +15,8 @@ use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 use std::time::Duration;
 
-use flotilla_client::{Header, Producer};
+use flotilla_client::{ApiError, Client, ClientError, ErrorReason, Header, Producer};
+use flotilla_codec::{EncoderError, RecordEncoder};
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -45,13 +46,17 @@ pub(crate) async fn produce(
         ));
     }
     let mut input = open(&args, io)?;
-    let (producer, has_schema) = io.interrupt.unless_raised(prepare(&args, global)).await?;
-    if has_schema {
+    let Prepared {
+        producer,
+        has_schema,
+        encoder,
+    } = io.interrupt.unless_raised(prepare(&args, global)).await?;
+    if has_schema || encoder.is_some() {
         // Such a topic accepts only JSON, so a blank line cannot be meant as a record.
         input.skip_blank_lines();
     }
     let started = Instant::now();
-    let tally = pump(&args, input, producer, global.output, io).await;
+    let tally = pump(&args, input, encoder, producer, global.output, io).await;
     summarize(&tally, started.elapsed(), global.output, &mut io.output)?;
     Ok(tally.exit())
 }
@@ -73,12 +78,15 @@ fn open(args: &ProduceArgs, io: &mut Io) -> Result<Lines, CommandError> {
     Lines::start(input, &name)
 }
 
-/// Reads the description of the topic, so that a wrong name is an error before the first line is read. Also returns
-/// whether the topic has a schema.
-async fn prepare(
-    args: &ProduceArgs,
-    global: &GlobalOptions,
-) -> Result<(Producer, bool), CommandError> {
+struct Prepared {
+    producer: Producer,
+    /// Whether the topic has a JSON Schema of its own.
+    has_schema: bool,
+    encoder: Option<RecordEncoder>,
+}
+
+/// Reads the description of the topic, so that a wrong name is an error before the first line is read.
+async fn prepare(args: &ProduceArgs, global: &GlobalOptions) -> Result<Prepared, CommandError> {
     let client = match args.batching.delivery_timeout {
         Some(_) => global.connect_patiently().await?,
         None => global.connect().await?,
@@ -89,16 +97,40 @@ async fn prepare(
     let has_schema = client.has_schema(&args.topic).await;
     let has_schema = has_schema.map_err(CommandError::cluster(operation.clone()))?;
     let producer = client.producer(args.batching.to_config());
-    Ok((
-        producer.map_err(CommandError::cluster(operation))?,
+    Ok(Prepared {
+        producer: producer.map_err(CommandError::cluster(operation))?,
         has_schema,
-    ))
+        encoder: encoder(args, &client).await?,
+    })
+}
+
+async fn encoder(
+    args: &ProduceArgs,
+    client: &Client,
+) -> Result<Option<RecordEncoder>, CommandError> {
+    if !args.encode {
+        return Ok(None);
+    }
+    let error = match RecordEncoder::for_topic(client, &args.topic, args.message.as_deref()).await {
+        Ok(encoder) => return Ok(Some(encoder)),
+        Err(EncoderError::Subject(error)) => error,
+        Err(error @ EncoderError::NoSchema { .. }) => {
+            let error = ApiError::new(error.code(), error.to_string());
+            error.with_reason(ErrorReason::SubjectNotFound).into()
+        }
+        Err(error) => ClientError::from(ApiError::new(error.code(), error.to_string())),
+    };
+    Err(CommandError::cluster(format!(
+        "encode records for topic {}",
+        args.topic
+    ))(error))
 }
 
 /// Sends all lines and waits for the results.
 async fn pump<S: Sink>(
     args: &ProduceArgs,
     lines: Lines,
+    encoder: Option<RecordEncoder>,
     sink: S,
     format: OutputFormat,
     io: &mut Io,
@@ -119,6 +151,7 @@ async fn pump<S: Sink>(
             partition: args.partition,
             headers: headers.collect(),
         },
+        encoder,
         sink,
         rate: args.rate,
         on_error: args.on_error,

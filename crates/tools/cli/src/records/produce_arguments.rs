@@ -29,6 +29,13 @@ pub struct ProduceArgs {
     /// Write a line with a key and an empty value as a tombstone, which deletes the key in a compacted topic
     #[arg(long, requires = "key_separator")]
     pub(super) tombstones: bool,
+    /// Read values as JSON, and encode them with the latest version of the subject TOPIC-value. Keys are encoded if the
+    /// subject TOPIC-key exists
+    #[arg(long)]
+    pub(super) encode: bool,
+    /// With --encode: the full name of the Protobuf message of the values [default: the first one]
+    #[arg(long, value_name = "NAME", requires = "encode")]
+    pub(super) message: Option<String>,
     /// Header for every record; can be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_key_value)]
     pub(super) headers: Vec<KeyValue>,

@@ -48,7 +48,7 @@ async fn produce_with(
         user: None,
     };
     let lines = Lines::start(Box::new(input), "stdin").unwrap();
-    let tally = pump(&args, lines, sink.clone(), format, &mut io).await;
+    let tally = pump(&args, lines, None, sink.clone(), format, &mut io).await;
     summarize(&tally, Duration::from_secs(2), format, &mut io.output).unwrap();
     Run {
         sink,

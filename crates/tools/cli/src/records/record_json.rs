@@ -4,7 +4,16 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use flotilla_client::{ConsumerRecord, Header};
+use flotilla_codec::{DecodeError, Decoded};
 use serde::Serialize;
+use serde_json::value::RawValue;
+
+use super::decoding::DecodedParts;
+
+static NOT_DECODED: DecodedParts = DecodedParts {
+    key: None,
+    value: None,
+};
 
 #[derive(Serialize)]
 pub(crate) struct RecordJson<'a> {
@@ -17,10 +26,19 @@ pub(crate) struct RecordJson<'a> {
     key: Content<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_base64: Option<String>,
+    /// Only with `--decode`. The key is then a JSON value instead of text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_schema_id: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_decode_error: Option<String>,
     #[serde(skip_serializing_if = "is_binary")]
     value: Content<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_schema_id: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_decode_error: Option<String>,
     headers: Vec<HeaderJson<'a>>,
 }
 
@@ -39,23 +57,65 @@ struct HeaderJson<'a> {
 enum Content<'a> {
     Null,
     Text(&'a str),
+    Json(&'a RawValue),
     #[serde(skip)]
     Binary(&'a [u8]),
 }
 
 impl<'a> From<&'a ConsumerRecord> for RecordJson<'a> {
     fn from(record: &'a ConsumerRecord) -> Self {
-        let key = Content::of(record.key.as_ref());
-        let value = Content::of(record.value.as_ref());
+        Self::decoded(record, &NOT_DECODED)
+    }
+}
+
+/// A key or a value, with the result of decoding it.
+struct ShownPart<'a> {
+    content: Content<'a>,
+    schema_id: Option<u32>,
+    error: Option<String>,
+}
+
+impl<'a> ShownPart<'a> {
+    fn new(bytes: Option<&'a Bytes>, decoded: Option<&'a Result<Decoded, DecodeError>>) -> Self {
+        let error = match decoded {
+            None => None,
+            Some(Err(error)) => Some(error.to_string()),
+            Some(Ok(decoded)) => match serde_json::from_str(&decoded.json) {
+                Ok(json) => {
+                    return Self {
+                        content: Content::Json(json),
+                        schema_id: Some(decoded.id.get()),
+                        error: None,
+                    };
+                }
+                Err(error) => Some(error.to_string()),
+            },
+        };
+        Self {
+            content: Content::of(bytes),
+            schema_id: None,
+            error,
+        }
+    }
+}
+
+impl<'a> RecordJson<'a> {
+    pub(super) fn decoded(record: &'a ConsumerRecord, parts: &'a DecodedParts) -> Self {
+        let key = ShownPart::new(record.key.as_ref(), parts.key.as_ref());
+        let value = ShownPart::new(record.value.as_ref(), parts.value.as_ref());
         Self {
             topic: record.topic.as_str(),
             partition: record.partition.get(),
             offset: record.offset.get(),
             timestamp: record.timestamp.as_millis(),
-            key,
-            key_base64: key.base64(),
-            value,
-            value_base64: value.base64(),
+            key: key.content,
+            key_base64: key.content.base64(),
+            key_schema_id: key.schema_id,
+            key_decode_error: key.error,
+            value: value.content,
+            value_base64: value.content.base64(),
+            value_schema_id: value.schema_id,
+            value_decode_error: value.error,
             headers: record.headers.iter().map(HeaderJson::from).collect(),
         }
     }
@@ -83,7 +143,7 @@ impl<'a> Content<'a> {
 
     fn base64(self) -> Option<String> {
         match self {
-            Self::Null | Self::Text(_) => None,
+            Self::Null | Self::Text(_) | Self::Json(_) => None,
             Self::Binary(bytes) => Some(STANDARD.encode(bytes)),
         }
     }

@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use flotilla_client::TopicName;
 
+use crate::registry_import::ImportArgs;
 use crate::source::Source;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -15,6 +16,11 @@ pub enum SchemaCommand {
     Check(GivenSchema),
     /// List the schema versions of a topic, or print one version
     List(ListArgs),
+    /// Copy another schema registry into the subjects of this cluster, with the same ids
+    ///
+    /// The other registry must have Confluent's REST interface. All ids are checked before anything is changed. A second
+    /// run adds what is new. `flotilla subject` shows the result.
+    Import(ImportArgs),
 }
 
 /// A schema for a topic. On a terminal, the command prompts for missing arguments.

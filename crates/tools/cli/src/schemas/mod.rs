@@ -1,4 +1,4 @@
-//! `schema`: create, update, check, list.
+//! `schema`: create, update, check, list, import.
 
 mod arguments;
 mod render;
@@ -13,7 +13,7 @@ use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::source::Source;
-use crate::{Exit, Output};
+use crate::{Exit, Output, registry_import};
 use arguments::{GivenSchema, ListArgs};
 
 pub(crate) use arguments::SchemaCommand;
@@ -48,6 +48,7 @@ pub(crate) async fn run(
             let (topic, schema) = complete(given, prompt, input).await?;
             check(&topic, &schema, &global.admin().await?, format, output).await
         }
+        SchemaCommand::Import(args) => registry_import::run(args, global, output).await,
         SchemaCommand::List(args) => list(args, &global.admin().await?, format, output).await,
     }
 }
