@@ -194,6 +194,14 @@ export interface components {
             /** Format: int64 */
             waiting?: number | null;
         };
+        DecodedBody: {
+            code?: string | null;
+            error?: string | null;
+            json?: string | null;
+            /** Format: int32 */
+            schema_id?: number | null;
+            schema_type?: string | null;
+        };
         DiagnosisBody: {
             findings: components["schemas"]["FindingBody"][];
         };
@@ -458,6 +466,7 @@ export interface components {
             headers?: components["schemas"]["HeaderBody"][] | null;
             key?: string | null;
             key_base64?: string | null;
+            key_decoded?: Record<string, never> | null;
             message_id?: string | null;
             /** Format: int64 */
             offset?: number | null;
@@ -471,6 +480,7 @@ export interface components {
             topic?: string | null;
             value?: unknown;
             value_base64?: string | null;
+            value_decoded?: Record<string, never> | null;
         };
         NewScheduledBody: components["schemas"]["ScheduledMessage"] & {
             duplicate: boolean;
@@ -692,6 +702,7 @@ export interface components {
             headers: components["schemas"]["HeaderBody"][];
             key?: string | null;
             key_base64?: string | null;
+            key_decoded?: components["schemas"]["DecodedBody"] | null;
             /** Format: int64 */
             offset: number;
             /** Format: int32 */
@@ -701,6 +712,7 @@ export interface components {
             timestamp_ms: number;
             value?: string | null;
             value_base64?: string | null;
+            value_decoded?: components["schemas"]["DecodedBody"] | null;
         };
         RedriveBody: {
             dry_run?: boolean;
@@ -746,6 +758,20 @@ export interface components {
             /** Format: int32 */
             version: number;
             warnings?: string[];
+        };
+        RegistrySchemaBody: {
+            guid: string;
+            /** Format: int32 */
+            id: number;
+            references: components["schemas"]["SchemaReferenceBody"][];
+            schema: string;
+            schema_type: string;
+            versions: components["schemas"]["SubjectVersionBody"][];
+        };
+        RegistrySubjectBody: {
+            name: string;
+            settings: components["schemas"]["SubjectSettingsBody"];
+            versions: components["schemas"]["SubjectVersionBody"][];
         };
         RejectionBody: {
             reason?: string | null;
@@ -845,6 +871,12 @@ export interface components {
             /** Format: int32 */
             version: number;
         };
+        SchemaReferenceBody: {
+            name: string;
+            subject: string;
+            /** Format: int32 */
+            version: number;
+        };
         SchemasBody: {
             versions: components["schemas"]["SchemaBody"][];
         };
@@ -855,6 +887,7 @@ export interface components {
             remaining: number;
             /** Format: int64 */
             scanned: number;
+            undecided?: components["schemas"]["UndecidedBody"] | null;
         };
         SearchedBody: {
             incomplete_topics: string[];
@@ -951,6 +984,33 @@ export interface components {
         SubjectBody: {
             kind: string;
             name: string;
+        };
+        SubjectLine: {
+            deleted_versions: number;
+            latest?: components["schemas"]["SubjectVersionBody"] | null;
+            name: string;
+            settings: components["schemas"]["SubjectSettingsBody"];
+            versions: number;
+        };
+        SubjectSettingsBody: {
+            compatibility: string;
+            inherited: string[];
+            mode: string;
+            normalize: boolean;
+        };
+        SubjectVersionBody: {
+            created_at?: string | null;
+            deleted: boolean;
+            /** Format: int32 */
+            id: number;
+            schema_type: string;
+            subject: string;
+            /** Format: int32 */
+            version: number;
+        };
+        SubjectsBody: {
+            next?: string | null;
+            subjects: components["schemas"]["SubjectLine"][];
         };
         /** SubscriptionBody */
         Subscription: {
@@ -1117,6 +1177,18 @@ export interface components {
         TransactionsBody: {
             next?: string | null;
             transactions: components["schemas"]["TransactionLine"][];
+        };
+        UndecidedBody: {
+            /** Format: int64 */
+            count: number;
+            records: components["schemas"]["UndecidedRecordBody"][];
+        };
+        UndecidedRecordBody: {
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            reason: string;
         };
         /** VerificationBody */
         Verification: {

@@ -14,20 +14,27 @@ const SHOWN_BYTES_MAX = 64 << 10;
 
 type View = 'JSON' | 'Text' | 'Bytes';
 
-export function PayloadView({ payload, fileName }: { payload: Payload; fileName: string }) {
+interface Props {
+  payload: Payload;
+  /** The payload as JSON, if it names a schema. */
+  decoded?: string | null;
+  /** Without an extension. */
+  fileName: string;
+}
+
+export function PayloadView({ payload: stored, decoded, fileName }: Props) {
+  const [chosen, setView] = useState<View>();
+  const showsDecoded = decoded != null && chosen !== 'Bytes';
+  const payload = useMemo(() => (showsDecoded ? { text: decoded } : stored), [stored, decoded, showsDecoded]);
   const content = useMemo(() => bytesOf(payload), [payload]);
   const shown = content.subarray(0, SHOWN_BYTES_MAX);
   const isCut = shown.length < content.length;
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(shown);
   const isBinary = textOf(payload) === null;
-  const hints = isBinary ? hintsOf(payload, 'value') : [];
+  const hints = isBinary && decoded == null ? hintsOf(payload, 'value') : [];
 
-  const views: [View, ...View[]] = isBinary
-    ? ['Bytes', 'Text']
-    : !isCut && isJson(text)
-      ? ['JSON', 'Text', 'Bytes']
-      : ['Text', 'Bytes'];
-  const [view, setView] = useState(views[0]);
+  const views = viewsOf(decoded != null, isBinary, !isCut && isJson(text));
+  const view = chosen ?? views[0];
   return (
     <>
       <div class="row spread">
@@ -41,7 +48,11 @@ export function PayloadView({ payload, fileName }: { payload: Payload; fileName:
             label={isBinary ? 'Copy as base64' : 'Copy'}
             text={() => textOf(payload) ?? base64Of(payload)}
           />
-          <button type="button" class="button" onClick={() => download(fileName, content)}>
+          <button
+            type="button"
+            class="button"
+            onClick={() => download(`${fileName}.${showsDecoded ? 'json' : 'bin'}`, content)}
+          >
             <Download /> Download
           </button>
         </div>
@@ -53,10 +64,16 @@ export function PayloadView({ payload, fileName }: { payload: Payload; fileName:
         aria-label="Value"
         tabIndex={0}
       >
-        {view === 'JSON' ? <Json text={text} /> : view === 'Text' ? visible(text) : hexDump(shown)}
+        {view === 'Bytes' ? hexDump(shown) : view === 'JSON' && !isCut ? <Json text={text} /> : visible(text)}
       </pre>
     </>
   );
+}
+
+function viewsOf(isDecoded: boolean, isBinary: boolean, isWholeJson: boolean): [View, ...View[]] {
+  if (isDecoded) return ['JSON', 'Bytes'];
+  if (isBinary) return ['Bytes', 'Text'];
+  return isWholeJson ? ['JSON', 'Text', 'Bytes'] : ['Text', 'Bytes'];
 }
 
 export function Json({ text }: { text: string }) {

@@ -16,6 +16,7 @@ import { type RecordColumn, RecordGrid } from './RecordGrid';
 import { LoadMore, SearchProgress } from './SearchProgress';
 import { isFiltered, matches, searchParameters, type Selection, useSelection } from './selection';
 import { SelectionForm } from './SelectionForm';
+import { Undecided } from './Undecided';
 import { useSearch } from './useSearch';
 import { TAIL_RECORDS_MAX, useTail } from './useTail';
 
@@ -62,7 +63,7 @@ export function RecordBrowser(props: Props) {
 function FoundRecords({ topic, selection, empty, extraColumns }: ResultProps) {
   const search = useSearch(topic, searchParameters(selection));
   const { records, isRunning, hasMore, error } = search;
-  if (records.length === 0 && !isRunning && !hasMore && !error) {
+  if (records.length === 0 && !isRunning && !hasMore && !error && search.undecided.count === 0) {
     const isNarrowed = isFiltered(selection) || selection.partition || selection.time;
     return isNarrowed ? (
       <Empty title="No records match">
@@ -78,6 +79,7 @@ function FoundRecords({ topic, selection, empty, extraColumns }: ResultProps) {
         <SearchProgress search={search} />
         <ExportButtons topic={topic} records={records} call={search.call} />
       </div>
+      <Undecided search={search} />
       {records.length > 0 && <RecordGrid records={records} extraColumns={extraColumns} />}
       <LoadMore search={search} />
     </>

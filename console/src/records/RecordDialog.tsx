@@ -2,10 +2,11 @@ import { useQuery } from '@tanstack/preact-query';
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { polled } from '../api/queries';
-import { type Position, readRecord, type TopicRecord } from '../api/records';
+import { type Decoded, type Position, readRecord, type TopicRecord } from '../api/records';
 import { traceAtQuery } from '../api/traces';
 import { curl } from '../format/curl';
-import { oneLine, visible } from '../format/text';
+import { oneLine, sentence, visible } from '../format/text';
+import { links } from '../routing/links';
 import { redirect, useParameter, withParameters } from '../routing/location';
 import type { Column } from '../table/column';
 import { Grid } from '../table/Grid';
@@ -81,6 +82,7 @@ function RecordDetails({
   actions?: Actions;
 }) {
   const value = useMemo(() => valueOf(record), [record]);
+  const decodedKey = record.key_decoded?.json;
   const origin = originOf(record);
   const trace = useQuery(traceAtQuery(origin ?? position));
   return (
@@ -93,14 +95,19 @@ function RecordDetails({
       <Facts
         facts={{
           Time: <TimeInBothZones at={record.timestamp_ms} />,
-          Key: <ShortPayload payload={keyOf(record)} part="key" />,
+          Key: (
+            <ShortPayload payload={decodedKey == null ? keyOf(record) : { text: decodedKey }} part="key" />
+          ),
+          'Key schema': record.key_decoded && <SchemaFact decoded={record.key_decoded} />,
+          'Value schema': record.value_decoded && <SchemaFact decoded={record.value_decoded} />,
         }}
       />
       <Section title="Value">
         {value ? (
           <PayloadView
             payload={value}
-            fileName={`${position.topic}-${position.partition}-${position.offset}.bin`}
+            decoded={record.value_decoded?.json}
+            fileName={`${position.topic}-${position.partition}-${position.offset}`}
           />
         ) : (
           <p class="muted">This record is a tombstone: it has no value.</p>
@@ -121,6 +128,15 @@ function RecordDetails({
           {({ messages }) => messages.map((message) => <Timeline trace={message} />)}
         </Loaded>
       </Section>
+    </>
+  );
+}
+
+function SchemaFact({ decoded: { schema_id: id, error } }: { decoded: Decoded }) {
+  return (
+    <>
+      {id != null && <a href={links.schema(id)}>Schema {id}</a>}
+      {error && <div>Not decoded. {sentence(error)}</div>}
     </>
   );
 }

@@ -41,14 +41,14 @@ export function RecordGrid({ records, extraColumns = [] }: Props) {
       title: 'Key',
       cell: (record) => (
         <span class="clipped">
-          <Preview payload={keyOf(record)} part="key" />
+          <Preview payload={keyOf(record)} decoded={record.key_decoded} part="key" />
         </span>
       ),
     }),
     ...fieldColumns,
     {
       title: 'Value',
-      cell: (record) => <Preview payload={valueOf(record)} part="value" />,
+      cell: (record) => <Preview payload={valueOf(record)} decoded={record.value_decoded} part="value" />,
       layout: 'wide',
     },
   ];

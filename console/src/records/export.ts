@@ -13,6 +13,9 @@ const CSV_COLUMNS = [
   'truncated',
 ] as const;
 
+/** They are added if a record has them. */
+const DECODED_COLUMNS = ['key_decoded', 'value_decoded'] as const;
+
 /** Spreadsheets run a cell that begins with one of these characters as a formula, also if it is quoted. */
 const FORMULA = /^\s*[=+\-@＝＋－＠]|^[\t\n]/;
 
@@ -22,8 +25,13 @@ export function asJsonLines(records: TopicRecord[]): string {
 }
 
 export function asCsv(records: TopicRecord[]): string {
-  const rows = records.map((record) => CSV_COLUMNS.map((column) => csvCell(record[column])));
-  return [CSV_COLUMNS, ...rows].map((cells) => `${cells.join(',')}\r\n`).join('');
+  const decoded = DECODED_COLUMNS.filter((column) => records.some((record) => record[column]));
+  const rows = records.map((record) =>
+    [...CSV_COLUMNS.map((column) => record[column]), ...decoded.map((column) => record[column]?.json)].map(
+      csvCell,
+    ),
+  );
+  return [[...CSV_COLUMNS, ...decoded], ...rows].map((cells) => `${cells.join(',')}\r\n`).join('');
 }
 
 export function download(fileName: string, content: BlobPart): void {

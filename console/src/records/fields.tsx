@@ -11,10 +11,12 @@ const FIELDS_OFFERED = 24;
 /** Fields of the values, and of objects in them, such as `after.id` of a change event. */
 function fieldsOf(record: TopicRecord): Map<string, string> {
   return new Map(
-    [...membersOf(record.value ?? '')].flatMap(([name, json]): [string, string][] => {
-      const inner = [...membersOf(json)];
-      return inner.length > 0 ? inner.map(([key, value]) => [`${name}.${key}`, value]) : [[name, json]];
-    }),
+    [...membersOf(record.value_decoded?.json ?? record.value ?? '')].flatMap(
+      ([name, json]): [string, string][] => {
+        const inner = [...membersOf(json)];
+        return inner.length > 0 ? inner.map(([key, value]) => [`${name}.${key}`, value]) : [[name, json]];
+      },
+    ),
   );
 }
 

@@ -37,10 +37,21 @@ export function searchParameters({
 
 export const isFiltered = ({ key, text, filter }: Selection) => Boolean(key || text || filter);
 
-/** Applies the key and the text to a record of a tail. The nodes filter only searches. */
+/**
+ * Applies the key and the text to a record of a tail. The nodes filter only searches. A record that cannot be decoded is
+ * shown, because it may match.
+ */
 export function matches({ key, text }: Selection, record: TopicRecord): boolean {
-  const parts = [record.key, record.value, ...record.headers.map((header) => header.value)];
+  const { key_decoded: decodedKey, value_decoded: decodedValue } = record;
+  const parts = [
+    decodedKey?.json ?? record.key,
+    decodedValue?.json ?? record.value,
+    ...record.headers.map((header) => header.value),
+  ];
   const hasText = (part?: string | null) =>
     part != null && (part.includes(text) || unescapeJson(part).includes(text));
-  return (!key || record.key === key) && (!text || parts.some(hasText));
+  const hasKey = record.key === key || decodedKey?.json === key || decodedKey?.json === JSON.stringify(key);
+  const mayHaveKey = !key || hasKey || decodedKey?.error != null;
+  const mayHaveText = !text || parts.some(hasText) || (decodedKey?.error ?? decodedValue?.error) != null;
+  return mayHaveKey && mayHaveText;
 }

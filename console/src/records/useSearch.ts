@@ -46,6 +46,10 @@ export function useSearch(topic: string, parameters: QueryParameters) {
     error: query.error,
     scanned: sum(pages?.map((page) => page.scanned) ?? []),
     remaining: pages?.at(-1)?.remaining ?? null,
+    undecided: {
+      count: sum(pages?.map((page) => page.undecided?.count ?? 0) ?? []),
+      records: pages?.flatMap((page) => page.undecided?.records ?? []) ?? [],
+    },
     isRunning: query.isPending || needsMore,
     hasMore: query.hasNextPage,
     stop: () => setWanted(0),

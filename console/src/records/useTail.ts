@@ -25,7 +25,7 @@ export function useTail(call: Call, matches: (record: TopicRecord) => boolean) {
   const [tail] = useState(
     () =>
       new Tail(call, {
-        onRecord: (record) => matches(record) && arrived.push(shortened(record)),
+        onRecord: (record) => matches(record) && arrived.push(withShortJson(shortened(record))),
         onConnection: setConnection,
         onSkip: () => setSkipped(true),
       }),
@@ -49,6 +49,13 @@ export function useTail(call: Call, matches: (record: TopicRecord) => boolean) {
   }, [isActive]);
 
   return { records, connection, hasSkipped, error, isPaused, setPaused };
+}
+
+function withShortJson(record: TopicRecord): TopicRecord {
+  const json = record.value_decoded?.json ?? '';
+  if (json.length <= VALUE_CHARACTERS_MAX) return record;
+  const start = structuredClone(json.slice(0, VALUE_CHARACTERS_MAX));
+  return { ...record, value_decoded: { ...record.value_decoded, json: start }, truncated: true };
 }
 
 function shortened(record: TopicRecord): TopicRecord {

@@ -11,6 +11,7 @@ export const links = {
   clients: `${CONSOLE}/clients`,
   nodes: `${CONSOLE}/nodes`,
   topics: `${CONSOLE}/topics`,
+  subjects: `${CONSOLE}/subjects`,
   groups: `${CONSOLE}/groups`,
   transactions: `${CONSOLE}/transactions`,
   subscriptions: `${CONSOLE}/subscriptions`,
@@ -24,6 +25,7 @@ export const links = {
 
   node: detail('nodes'),
   topic: detail('topics'),
+  subject: detail('subjects'),
   group: detail('groups'),
   transaction: detail('transactions'),
   subscription: detail('subscriptions'),
@@ -34,5 +36,8 @@ export const links = {
     withQuery(links.topic(topic), { from: 'offset', partition, offset }),
   record: (topic: string, partition: number, offset: number): string =>
     `${links.recordsFrom(topic, partition, offset)}&record=${partition}-${offset}`,
+  subjectVersion: (subject: string, version: number): string =>
+    withQuery(links.subject(subject), { version }),
+  schema: (id: number): string => withQuery(links.subjects, { id }),
   traceOf: (message: string): string => withQuery(links.trace, { message }),
 };

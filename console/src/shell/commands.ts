@@ -2,6 +2,7 @@ import { useQuery } from '@tanstack/preact-query';
 import { connectorsQuery } from '../api/connectors';
 import { groupName, groupsQuery } from '../api/groups';
 import { servicesQuery } from '../api/services';
+import { subjectsQuery } from '../api/subjects';
 import { subscriptionsQuery } from '../api/subscriptions';
 import { isInternal, topicsQuery } from '../api/topics';
 import { openChange } from '../changes/change';
@@ -53,8 +54,9 @@ export function useCommands(input: string): { commands: PaletteCommand[]; isLoad
     useQuery(subscriptionsQuery),
     useQuery(connectorsQuery),
     useQuery(servicesQuery),
+    useQuery(subjectsQuery),
   ] as const;
-  const [topics, groups, subscriptions, connectors, services] = queries;
+  const [topics, groups, subscriptions, connectors, services, subjects] = queries;
   const all = [
     ...SECTIONS.map(({ title, href }) => link('page', title, href)),
     ...ACTIONS,
@@ -65,6 +67,7 @@ export function useCommands(input: string): { commands: PaletteCommand[]; isLoad
     ...(subscriptions.data ?? []).map(({ name }) => link('subscription', name, links.subscription(name))),
     ...(connectors.data ?? []).map(({ name }) => link('connector', name, links.connector(name))),
     ...(services.data?.services ?? []).map(({ type }) => link('service', type, links.service(type))),
+    ...(subjects.data ?? []).map(({ name }) => link('subject', name, links.subject(name))),
   ];
   const isLoading = queries.some((query) => query.isPending);
   const wanted = input.trim().toLowerCase();

@@ -1,4 +1,5 @@
 import {
+  Braces,
   CalendarClock,
   DatabaseZap,
   Gauge,
@@ -28,6 +29,8 @@ import { OverviewPage } from '../pages/overview/OverviewPage';
 import { ScheduledPage } from '../pages/ScheduledPage';
 import { ServicePage } from '../pages/services/ServicePage';
 import { ServicesPage } from '../pages/services/ServicesPage';
+import { SubjectPage } from '../pages/subjects/SubjectPage';
+import { SubjectsPage } from '../pages/subjects/SubjectsPage';
 import { SubscriptionPage } from '../pages/subscriptions/SubscriptionPage';
 import { SubscriptionsPage } from '../pages/subscriptions/SubscriptionsPage';
 import { TopicPage } from '../pages/topics/TopicPage';
@@ -55,6 +58,7 @@ export const SECTIONS: Section[] = [
   { href: links.overview,      title: 'Overview',        key: 'o', icon: Gauge,         page: OverviewPage },
   { href: links.nodes,         title: 'Nodes',           key: 'n', icon: Server,        page: NodesPage,         itemPage: NodePage },
   { href: links.topics,        title: 'Topics',          key: 't', icon: Layers,        page: TopicsPage,        itemPage: TopicPage },
+  { href: links.subjects,      title: 'Subjects',        key: 'b', icon: Braces,        page: SubjectsPage,      itemPage: SubjectPage },
   { href: links.groups,        title: 'Consumer groups', key: 'g', icon: Users,         page: GroupsPage,        itemPage: GroupPage },
   { href: links.clients,       title: 'Clients',         key: 'i', icon: Devices,       page: ClientsPage },
   { href: links.transactions,  title: 'Transactions',    key: 'x', icon: Commit,        page: TransactionsPage,  itemPage: TransactionPage },

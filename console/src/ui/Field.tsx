@@ -12,7 +12,10 @@ interface Props {
 
 type InputProps = Props & { type?: 'text' | 'number' | 'password' | 'datetime-local'; min?: number };
 type SelectProps = Props & { options: [value: string, title: string][]; onChange?: (value: string) => void };
-type CheckProps = Pick<Props, 'label' | 'name'> & { onChange?: (isChecked: boolean) => void };
+type CheckProps = Pick<Props, 'label' | 'name'> & {
+  initial?: boolean;
+  onChange?: (isChecked: boolean) => void;
+};
 
 export function Field({ label, hint, initial, type = 'text', ...input }: InputProps) {
   return (
@@ -61,10 +64,15 @@ export function SelectField({ label, hint, name, initial, options, onChange }: S
   );
 }
 
-export function CheckField({ label, name, onChange }: CheckProps) {
+export function CheckField({ label, name, initial, onChange }: CheckProps) {
   return (
     <label class="check">
-      <input type="checkbox" name={name} onChange={(event) => onChange?.(event.currentTarget.checked)} />{' '}
+      <input
+        type="checkbox"
+        name={name}
+        defaultChecked={initial}
+        onChange={(event) => onChange?.(event.currentTarget.checked)}
+      />{' '}
       {label}
     </label>
   );

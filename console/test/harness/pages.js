@@ -11,6 +11,7 @@ export const SHOP_PAGES = [
   ['/topics/orders/partitions', 'Partition 2'],
   ['/topics/payments/schema', '"number"'],
   ['/topics/orders/settings', 'retention_ms'],
+  ['/subjects', 'No subjects'],
   ['/groups', 'billing'],
   ['/groups/billing', 'Committed offset'],
   ['/clients', 'members of all consumer groups'],

@@ -58,9 +58,9 @@ describe('the display of data', () => {
       ['08 96 01 12 02 6f 6b', 'bytes'],
       ['08 01 10 02', 'bytes'],
       ['0a 09 61 62 63 64 65 66 67 68 69', 'bytes'],
-      ['00 00 00 00 07 06 5a 6f 65', 'Confluent schema 7'],
-      ['00 00 01 86 a1 02', 'Confluent schema 100001'],
-      ['00 00 00 00 01 02 02 41', 'Confluent schema 1 or int64 16908865'],
+      ['00 00 00 00 07 06 5a 6f 65', 'not decoded Confluent schema 7'],
+      ['00 00 01 86 a1 02', 'not decoded Confluent schema 100001'],
+      ['00 00 00 00 01 02 02 41', 'not decoded Confluent schema 1 or int64 16908865'],
       ['ff ff ff fe', 'int32 -2'],
     ];
     const texts = ['two\nlines', '\nfirst line is empty', '\x1b[31mred'];

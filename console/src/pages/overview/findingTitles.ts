@@ -12,6 +12,7 @@ const TITLES: Record<string, string> = {
   'group-lagging': 'Consumer group behind',
   'group-stopped': 'Consumer group stopped',
   'subscription-lagging': 'Subscription behind',
+  'subscription-key-not-decoded': 'Filter reads encoded keys',
   'connector-lagging': 'Connector behind',
   'service-lagging': 'Service behind',
   'connector-differs': 'Topics differ from their tables',

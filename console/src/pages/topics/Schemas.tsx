@@ -12,17 +12,23 @@ import { Empty } from '../../ui/Empty';
 import { SelectField, TextField } from '../../ui/Field';
 import { Loaded } from '../../ui/Loaded';
 import { Time } from '../../ui/Time';
+import { SubjectLinks, useSubjects } from './subjects';
 
 const NO_COMPARISON = 'none';
 
 const indented = (schema: Schema | undefined) => (schema ? JSON.stringify(schema.schema, null, 2) : '');
 
 export function Schemas({ topic }: { topic: Topic }) {
+  const subjects = useSubjects(topic.name);
   return (
     <Loaded query={useQuery(schemasQuery(topic.name))}>
       {({ versions }) =>
         versions.length > 0 ? (
           <Versions topic={topic} versions={versions} />
+        ) : subjects.length > 0 ? (
+          <Empty title="Schemas in the registry">
+            See <SubjectLinks subjects={subjects} />.
+          </Empty>
         ) : (
           <Empty title="No schema">
             With a JSON Schema, the topic refuses records that do not match.{' '}

@@ -18,6 +18,7 @@ import { partitionIncrease, topicDeletion, topicSettings } from './changes';
 import { publication, republication } from './publication';
 import { Schemas } from './Schemas';
 import { TOPIC_SETTINGS } from './settingNotes';
+import { SubjectLinks, useSubjects } from './subjects';
 import { useTiering } from './tiering';
 import { Traffic } from './Traffic';
 
@@ -74,12 +75,19 @@ export function TopicPage({ name, tab }: Route) {
 function Summary({ topic }: { topic: Topic }) {
   const size = useVisibleCluster().data?.topics.find(({ name }) => name === topic.name);
   const parts = [counted(topic.partitions.length, 'partition'), counted(topic.replication_factor, 'replica')];
+  const subjects = useSubjects(topic.name);
   const { isTiered, archivedOnly } = useTiering(topic);
   const place = isTiered || archivedOnly > 0 ? ' on disk' : '';
   if (size?.records != null) parts.push(counted(size.records, 'record'), bytes(size.stored_bytes) + place);
   if (archivedOnly > 0) parts.push(`${counted(archivedOnly, 'record')} only in the archive`);
   else if (isTiered) parts.push('older records move to the archive');
-  return <span class="muted">{parts.join(' · ')}</span>;
+  return (
+    <span class="muted">
+      {parts.join(' · ')}
+      {subjects.length > 0 && ' · schemas in '}
+      <SubjectLinks subjects={subjects} />
+    </span>
+  );
 }
 
 function Records({ topic }: { topic: string }) {

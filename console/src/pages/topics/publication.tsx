@@ -11,8 +11,11 @@ import { Preview } from '../../records/Preview';
 import { links } from '../../routing/links';
 import { Facts } from '../../ui/Facts';
 import { CheckField, Field, TextField } from '../../ui/Field';
+import { useHasSchema } from './subjects';
 
-type NewRecord = Omit<TopicRecord, 'partition' | 'offset' | 'timestamp_ms'> & { partition?: number };
+type NewRecord = Pick<TopicRecord, 'key' | 'key_base64' | 'value' | 'value_base64' | 'headers'> & {
+  partition?: number;
+};
 
 /** Publishes a record that the user types. */
 export function publication(topic: string): Change<Bodies['OutcomesBody']> {
@@ -24,6 +27,7 @@ export function publication(topic: string): Change<Bodies['OutcomesBody']> {
       <>
         <Field label="Key" name="key" hint="Records with the same key keep their order." />
         <ValueFields />
+        <EncodingField topic={topic} />
         <TextField
           label="Headers"
           name="headers"
@@ -44,12 +48,13 @@ export function publication(topic: string): Change<Bodies['OutcomesBody']> {
       const key = form.exact('key') || undefined;
       const isTombstone = form.isChecked('tombstone');
       if (isTombstone && !key) throw new Error('a tombstone needs a key: enter the key that it deletes');
-      return plan(topic, {
+      const record = {
         key,
         value: isTombstone ? null : form.exact('value'),
         headers: form.pairs('headers').map(([key, value]) => ({ key, value })),
         partition: form.number('partition'),
-      });
+      };
+      return plan(topic, record, form.isChecked('encode'));
     },
   };
 }
@@ -70,6 +75,13 @@ function ValueFields() {
   );
 }
 
+function EncodingField({ topic }: { topic: string }) {
+  if (!useHasSchema(`${topic}-value`)) return null;
+  return (
+    <CheckField label={`Encode the JSON with the latest version of ${topic}-value`} name="encode" initial />
+  );
+}
+
 /** Publishes the key, value and headers of a record again, byte for byte. */
 export function republication(topic: string, record: TopicRecord): Change<Bodies['OutcomesBody']> {
   const { key, key_base64, value, value_base64 } = record;
@@ -82,7 +94,7 @@ export function republication(topic: string, record: TopicRecord): Change<Bodies
   };
 }
 
-function plan(topic: string, record: NewRecord): Plan<Bodies['OutcomesBody']> {
+function plan(topic: string, record: NewRecord, encodes = false): Plan<Bodies['OutcomesBody']> {
   const value = valueOf(record);
   return {
     effect: (
@@ -94,6 +106,7 @@ function plan(topic: string, record: NewRecord): Plan<Bodies['OutcomesBody']> {
             Key: <Preview payload={keyOf(record)} part="key" />,
             Value: <Preview payload={value} part="value" />,
             Size: value && `${bytes(bytesOf(value).length)} of ${formatOf(value)}`,
+            Encoding: encodes && `with the latest version of ${topic}-value`,
             Headers: oneLine(record.headers.map((header) => header.key).join(', ')),
             Partition: record.partition,
           }}
@@ -101,7 +114,7 @@ function plan(topic: string, record: NewRecord): Plan<Bodies['OutcomesBody']> {
       </>
     ),
     // With a message id, a confirmation that is repeated after a failure stores the record once.
-    call: publishRecord(topic, { ...record, message_id: newMessageId() }),
+    call: publishRecord(topic, { ...record, message_id: newMessageId() }, { encode: encodes || null }),
     report({ outcomes }) {
       const outcome = outcomes[0]!;
       if ('code' in outcome) throw new Problem(outcome);
