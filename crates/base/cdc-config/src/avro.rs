@@ -1,9 +1,9 @@
 //! The options of Confluent's `AvroConverter`. Schemas always go to the registry of the cluster.
 
-use crate::ConnectorSettings;
 use crate::adjustment::NameAdjustment;
 use crate::converters::{NAMES, has_avro, is_avro};
 use crate::reader::Reader;
+use crate::{AvroOptions, AvroSettings};
 
 /// Beginnings of the options that say how to reach another registry, apart from its address.
 const CONNECTION_OPTIONS: [&str; 6] = [
@@ -48,35 +48,6 @@ const FIXED_OPTIONS: [(&str, &str, &str); 7] = [
 ];
 const OWN_SCHEMAS: &str = "The connector registers the schemas of its tables";
 const SUBJECTS: &str = "The subjects are `TOPIC-key` and `TOPIC-value`";
-
-/// How keys or values become Avro.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AvroOptions {
-    /// `connect.meta.data`: schemas have properties such as `connect.name`.
-    pub has_metadata: bool,
-    /// The opposite of `ignore.default.for.nullables`.
-    pub null_is_default: bool,
-    /// `schema.name.adjustment.mode`. Avro allows no other names, so `none` counts as `avro`.
-    pub schema_names: NameAdjustment,
-}
-
-/// The settings of Avro that are not options of one converter.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct AvroSettings {
-    /// `field.name.adjustment.mode`.
-    pub field_names: NameAdjustment,
-    /// `key.schema.change.action=accept`.
-    pub accepts_key_changes: bool,
-}
-
-impl ConnectorSettings {
-    /// Whether keys or values are written as Avro.
-    pub fn has_avro(&self) -> bool {
-        self.chain.as_ref().is_some_and(|chain| {
-            chain.converters.key.avro().is_some() || chain.converters.value.avro().is_some()
-        })
-    }
-}
 
 impl AvroOptions {
     pub(crate) fn read(reader: &mut Reader, converter: &str) -> Self {

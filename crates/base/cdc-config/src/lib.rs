@@ -45,11 +45,10 @@ mod verification;
 use std::collections::BTreeMap;
 
 pub use adjustment::{NameAdjustment, is_avro_name};
-pub use avro::{AvroOptions, AvroSettings};
 pub use chain::{
-    Action, CastType, Casts, Chain, Condition, Converter, Converters, DeletedRows, Edit,
-    EventField, FieldPath, FieldSelection, HeaderFields, Inserted, InsertedField, LogicalTable,
-    Predicate, RowEvents, Side, Step,
+    Action, AvroOptions, CastType, Casts, Chain, Condition, Converter, Converters, DeletedRows,
+    Edit, EventField, FieldPath, FieldSelection, HeaderFields, Inserted, InsertedField,
+    LogicalTable, Predicate, RowEvents, Side, Step,
 };
 pub use check::{PropertyReport, check, documentation};
 pub use copies::{Copies, enclosable_sql, is_select};
@@ -63,11 +62,11 @@ pub use property::{Generation, Importance, Property, PropertyGroup, PropertyKind
 pub use renaming::Renaming;
 pub use secrets::{HIDDEN, holds_secret, is_secret, shown};
 pub use settings::{
-    BinaryMode, ColumnMask, ColumnRule, ConnectorSettings, CopyMode, Database, DatabaseHost,
-    DecimalMode, EventFormat, HashedNames, HstoreMode, IntervalMode, KeyColumns, Lifecycle,
-    MessageSelection, OnError, OnInvalidOperation, Operation, Outbox, OutboxField, OutboxForm,
-    OutboxPlacement, PlainName, PublicationMode, RetainedLog, RetainedLogAction, Selection,
-    TargetServer, TimeMode, TlsMode, TopicNames, ValueModes,
+    AvroSettings, BinaryMode, ColumnMask, ColumnRule, ConnectorSettings, CopyMode, Database,
+    DatabaseHost, DecimalMode, EventFormat, HashedNames, HstoreMode, IntervalMode, KeyColumns,
+    Lifecycle, MessageSelection, OnError, OnInvalidOperation, Operation, Outbox, OutboxField,
+    OutboxForm, OutboxPlacement, PlainName, PublicationMode, RetainedLog, RetainedLogAction,
+    Selection, TargetServer, TimeMode, TlsMode, TopicNames, ValueModes,
 };
 pub use syntax::SyntaxError;
 pub use topic_patterns::TopicPatterns;

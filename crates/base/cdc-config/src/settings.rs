@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::adjustment::NameAdjustment;
 use crate::chain::{Chain, RowEvents};
 use crate::pattern::{Expression, NamePattern};
 use crate::renaming::Renaming;
@@ -29,7 +30,7 @@ pub struct ConnectorSettings {
     pub keys: Vec<KeyColumns>,
     pub format: EventFormat,
     pub values: ValueModes,
-    pub avro: crate::AvroSettings,
+    pub avro: AvroSettings,
     pub topics: TopicNames,
     /// `topic.creation.default.partitions`. `None` is the default of the cluster.
     pub partitions: Option<u32>,
@@ -444,7 +445,23 @@ pub enum OnInvalidOperation {
     Fatal,
 }
 
+/// The settings of Avro that are not options of one converter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AvroSettings {
+    /// `field.name.adjustment.mode`.
+    pub field_names: NameAdjustment,
+    /// `key.schema.change.action=accept`.
+    pub accepts_key_changes: bool,
+}
+
 impl ConnectorSettings {
+    /// Whether keys or values are written as Avro.
+    pub fn has_avro(&self) -> bool {
+        self.chain.as_ref().is_some_and(|chain| {
+            chain.converters.key.avro().is_some() || chain.converters.value.avro().is_some()
+        })
+    }
+
     pub fn use_plain_name(&mut self) {
         let PlainName { slot, publication } = std::mem::take(&mut self.plain_name);
         self.slot = slot.unwrap_or_else(|| std::mem::take(&mut self.slot));

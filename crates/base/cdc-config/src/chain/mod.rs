@@ -5,7 +5,7 @@ mod rows;
 
 pub use self::edit::{CastType, Casts, Edit, FieldPath, FieldSelection, Inserted, InsertedField};
 pub use self::rows::{DeletedRows, EventField, RowEvents};
-use crate::avro::AvroOptions;
+use crate::adjustment::NameAdjustment;
 use crate::pattern::Expression;
 use crate::renaming::Renaming;
 
@@ -111,6 +111,17 @@ pub enum Converter {
     Bytes,
     /// Text and bytes as they are, and everything else as JSON.
     Plain { null_is_default: bool },
+}
+
+/// How keys or values become Avro.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AvroOptions {
+    /// `connect.meta.data`: schemas have properties such as `connect.name`.
+    pub has_metadata: bool,
+    /// The opposite of `ignore.default.for.nullables`.
+    pub null_is_default: bool,
+    /// `schema.name.adjustment.mode`. Avro allows no other names, so `none` counts as `avro`.
+    pub schema_names: NameAdjustment,
 }
 
 impl Converter {

@@ -11,7 +11,9 @@ use super::names::Names;
 pub(super) fn assignments(options: &DynamicMessage, names: &Names, scope: &str) -> Vec<String> {
     let mut assignments = Vec::new();
     let mut add = |name: &str, kind: Kind, value: &Value| {
-        let values = value.as_list().unwrap_or(std::slice::from_ref(value));
+        let values = value
+            .as_list()
+            .unwrap_or_else(|| std::slice::from_ref(value));
         for value in values {
             assignments.push(format!("{name} = {}", literal(&kind, value)));
         }

@@ -25,6 +25,10 @@ pub(super) async fn route_not_found(request: Request) -> Problem {
     };
     let cause = match feature {
         Some(feature) => not_supported(feature),
+        None if path.contains("//") => {
+            "the path has two slashes in a row: remove the last slash from the URL of the registry"
+                .to_owned()
+        }
         None => {
             "the schema registry has no such path; a slash in the name of a subject is written %2F"
                 .to_owned()
