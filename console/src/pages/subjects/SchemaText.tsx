@@ -26,6 +26,7 @@ export function SchemaText({ schema }: { schema: RegistrySchema }) {
   const text = useMemo(() => laidOut(schema), [schema]);
   const isColoured = schema.schema_type !== 'PROTOBUF' && text.length <= COLOURED_CHARACTERS_MAX;
   return (
+    // biome-ignore lint/a11y: the keyboard must be able to scroll a long schema
     <pre class="payload wrapped" role="group" aria-label="Schema" tabIndex={0}>
       {isColoured ? <Json text={schema.schema} /> : visible(text)}
     </pre>

@@ -80,6 +80,7 @@ function Summary({ subject: { name, settings } }: { subject: Subject }) {
 function Comparison({ versions }: { versions: SubjectVersion[] }) {
   const find = (number: string) => versions.find(({ version }) => String(version) === number);
   const active = versions.filter(({ deleted }) => !deleted);
+  // biome-ignore lint/style/noNonNullAssertion: the caller shows this only for a subject with versions
   const shown = find(useParameter('version')) ?? active.at(-1) ?? versions.at(-1)!;
   const chosenBase = useParameter('base');
   const base = chosenBase ? find(chosenBase) : active.findLast(({ version }) => version < shown.version);

@@ -46,7 +46,6 @@ pub use principal::{Principal, PrincipalError, PrincipalKind};
 pub use schema_compatibility::{SchemaCompatibility, SchemaCompatibilityError};
 pub use source_position::{SourcePosition, SourcePositionError};
 pub use subject::{
-    CompatibilityLevel, SchemaGuid, SchemaId, SchemaType, SubjectError,
-    SubjectMode, SubjectName,
+    CompatibilityLevel, SchemaGuid, SchemaId, SchemaType, SubjectError, SubjectMode, SubjectName,
 };
 pub use time::Timestamp;

@@ -87,7 +87,7 @@ pub const PRINCIPAL_SCHEMA_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of versions of a subject, with the softly deleted ones.
 pub const SUBJECT_VERSIONS_MAX: usize = 10_000;
 /// Greatest number of a version of a subject. Clients keep it in a signed integer.
-pub const SUBJECT_VERSION_NUMBER_MAX: u32 = i32::MAX as u32;
+pub const SUBJECT_VERSION_NUMBER_MAX: u32 = (1 << 31) - 1;
 
 /// Maximum number of log entries among which a large change of the metadata is divided.
 pub const TRANSACTION_PARTS_MAX: usize = 48;

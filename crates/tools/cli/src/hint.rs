@@ -65,6 +65,8 @@ pub(crate) fn about_encryption(message: &str) -> Option<&'static str> {
     found.map(|(_, hint)| *hint)
 }
 
+const INVALID_RECORD: &str = "`schema list TOPIC` shows the schema versions; for a topic with subjects, `produce --encode` encodes JSON";
+
 pub(crate) const fn of(code: ErrorCode) -> Option<&'static str> {
     match code {
         ErrorCode::BatchTooLarge => Some(
@@ -109,9 +111,7 @@ pub(crate) const fn of(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::ProducerFenced => {
             Some("a newer producer with the same identity has replaced this one")
         }
-        ErrorCode::RecordInvalid => Some(
-            "`schema list TOPIC` shows the schema versions; for a topic with subjects, `produce --encode` encodes JSON",
-        ),
+        ErrorCode::RecordInvalid => Some(INVALID_RECORD),
         ErrorCode::ResultUnknown => {
             Some("the request may have been applied: check the result before you retry")
         }
