@@ -309,7 +309,7 @@ async fn restored_topic_brings_its_subjects() {
         .await
         .unwrap();
     let refused = restore(&used).await;
-    assert_eq!(refused.code, Some(1));
+    assert_eq!(refused.code, Some(2));
     assert!(
         refused.stderr.contains("never changes its meaning"),
         "{}",
