@@ -5,7 +5,7 @@ from functools import partial
 
 from . import driver
 from .archive import large, produce, quiet
-from .comparison import jobs, large_loads, loads, queues, schemas, topics
+from .comparison import jobs, large_loads, loads, queues, schemas, topics, validation
 from .comparison.session import Session
 
 # A figure of all runs together.
@@ -178,6 +178,8 @@ ROWS = (
     Row("share-failover", QUEUES, "Java's share consumer, the node that delivers is killed", queues.share_failover, BOTH, group="queues"),
     Row("pull-500", QUEUES, "Go, 4 workers, 500 records at a time", partial(queues.own_workers, 4, 500), OWN, ACCEPTED, "queues"),
     Row("pull-1", QUEUES, "Go, 16 workers, one record at a time", partial(queues.own_workers, 16, 1), OWN, ACCEPTED, "queues"),
+    Row("validated-avro", KAFKA_CLIENTS, "Java, orders in Avro, of which Flotilla validates every byte", validation.validated_produce,
+        BOTH, THROUGHPUT, "schemas"),
     Row("create-1", KAFKA_CLIENTS, "Create a topic with 4 partitions", partial(topics.creation, 1), BOTH, group="topics"),
     Row("create-100", KAFKA_CLIENTS, "Create 100 such topics in one request", partial(topics.creation, 100), BOTH, group="topics"),
     Row("keyed-jobs", JOBS, "16 workers take {jobs:,} jobs in the order of their keys, while nodes and workers are killed",

@@ -1,5 +1,6 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
@@ -17,6 +18,7 @@ import org.apache.kafka.tools.ProducerPerformance;
  * configure ADDRESSES TOPIC KEY [VALUE]
  * create ADDRESSES TOPIC PARTITIONS [KEY VALUE]
  * delete ADDRESSES TOPIC
+ * payloads ADDRESSES TOPIC FILE COUNT
  * performance ADDRESSES TOPIC COUNT BYTES
  * share ADDRESSES TOPIC GROUP WORKERS BATCH COUNT
  * share-failover ADDRESSES TOPIC GROUP WORKERS BATCH COUNT
@@ -53,6 +55,9 @@ public class Loads {
                 try (var admin = admin(addresses)) {
                     admin.deleteTopics(List.of(topic)).all().get();
                 }
+            }
+            case "payloads" -> {
+                return Payloads.produce(addresses, topic, Path.of(rest[0]), Integer.parseInt(rest[1]));
             }
             case "performance" -> ProducerPerformance.main(new String[] {"--bootstrap-server", addresses, "--topic", topic,
                 "--num-records", rest[0], "--record-size", rest[1], "--throughput", "-1"});
