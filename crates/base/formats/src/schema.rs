@@ -321,6 +321,35 @@ mod tests {
         }
     }
 
+    fn json_reads(reader: &str, writer: &str) -> bool {
+        let parse = |text| Schema::parse(SchemaType::Json, text, &[]).unwrap();
+        parse(reader).incompatibilities(&parse(writer)).is_empty()
+    }
+
+    #[test]
+    fn open_object_of_json_schema_must_stay_open() {
+        let object = |rest: &str| format!(r#"{{"properties":{{"id":{{"type":"integer"}}{rest}}}"#);
+        let open = object("}");
+        let closed = object(r#"},"additionalProperties":false"#);
+        let strings = object(r#"},"additionalProperties":{"type":"string"}"#);
+        let described = object(r#"},"additionalProperties":{"title":"Anything"}"#);
+        let wider = object(r#","note":{"type":"string"}}"#);
+        let wider_closed = object(r#","note":{"type":"string"}},"additionalProperties":false"#);
+        assert!(!json_reads(&closed, &open));
+        assert!(!json_reads(&strings, &open));
+        assert!(json_reads(&described, &open));
+        assert!(json_reads(&wider, &open));
+        assert!(json_reads(&open, &closed));
+        assert!(json_reads(&wider_closed, &closed));
+    }
+
+    #[test]
+    fn json_schema_without_values_is_read_by_any_other() {
+        assert!(json_reads(r#"{"not":true}"#, r#"{"not":{}}"#));
+        assert!(json_reads("false", r#"{"not":true}"#));
+        assert!(!json_reads(r#"{"not":true}"#, "true"));
+    }
+
     #[test]
     fn only_the_normalized_text_of_json_schema_sorts_keys() {
         let text = r#"{ "type": "string", "title": "a b" }"#;

@@ -25,7 +25,7 @@ pub(super) enum Reads {
     Older,
     /// The older schema reads what producers of the newer one write.
     Newer,
-    /// The order of the schemas is not known.
+    /// Two versions of a subject, whose order is not known.
     Writer,
 }
 
@@ -109,6 +109,9 @@ impl<'a> Judge<'a> {
         let (reader, place) = self.reader.document().follow(reader);
         let at = place.unwrap_or(at);
         if writer.sends_nothing() || is_anything(reader) {
+            return true;
+        }
+        if self.is_for_subject() && writer.negates_everything() {
             return true;
         }
         let Value::Object(keywords) = reader else {
@@ -310,6 +313,10 @@ impl<'a> Judge<'a> {
     pub(super) fn spend(&mut self, steps: u64) -> bool {
         self.steps_left = self.steps_left.saturating_sub(steps);
         self.steps_left > 0
+    }
+
+    pub(super) const fn is_for_subject(&self) -> bool {
+        matches!(self.reads, Reads::Writer)
     }
 
     pub(super) const fn reader_name(&self) -> &'static str {

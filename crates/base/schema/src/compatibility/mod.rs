@@ -123,7 +123,9 @@ pub fn check_compatible(
     }
 }
 
-/// Checks whether `reader` accepts everything that producers of `writer` send.
+/// Checks whether `reader` accepts everything that producers of `writer` send, for the versions of a subject.
+///
+/// Unlike for a topic, an object that `writer` leaves open must stay open: serializers write every value that is valid.
 pub fn check_reads(reader: &Schema, writer: &Schema) -> Result<(), Incompatibilities> {
     let found = Judge::compare(reader, writer, Reads::Writer);
     if found.is_empty() {

@@ -28,6 +28,9 @@ impl<'a> Judge<'a> {
         is_read &= self.reads_required(case, &required);
         is_read &= self.reads_named(case, &object);
         is_read &= self.reads_undeclared(case, &object);
+        if self.is_for_subject() && !object.is_free {
+            is_read &= self.reads_unrestricted(case, &object);
+        }
         is_read &= self.reads_patterns(case);
         is_read & self.reads_names(case)
     }
@@ -112,6 +115,26 @@ impl<'a> Judge<'a> {
             is_read &= values.iter().all(&mut read);
         }
         is_read
+    }
+
+    /// Compares the properties that an open writer allows without declaring them.
+    fn reads_unrestricted(&mut self, case: &Case<'_, 'a>, object: &ObjectWriter<'_, 'a>) -> bool {
+        let Some((schema, keyword)) = side::additional(case.reader) else {
+            return true;
+        };
+        let Some(value) = object.unrestricted() else {
+            return true;
+        };
+        let at = place(case.at, &[keyword]);
+        if self.tries(|judge| judge.reads(schema, &at, &value)) {
+            return true;
+        }
+        let what = format!(
+            "the {} schema restricts additional properties, but the {} allows any",
+            self.reader_name(),
+            self.writer_name()
+        );
+        self.differ_at(case, keyword, what)
     }
 
     fn reads_patterns(&mut self, case: &Case<'_, 'a>) -> bool {

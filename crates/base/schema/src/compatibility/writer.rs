@@ -75,6 +75,12 @@ impl<'a> Writer<'a> {
         self.is_impossible || self.types.is_empty()
     }
 
+    /// Whether a `not` excludes every value.
+    pub(super) fn negates_everything(&self) -> bool {
+        let mut members = self.members.iter();
+        members.any(|member| member.schema.get("not").is_some_and(is_anything))
+    }
+
     pub(super) fn size(&self) -> u64 {
         (1 + self.members.len() + self.hints.len() + self.choices.len()) as u64
     }
@@ -389,6 +395,16 @@ impl<'a> ObjectWriter<'_, 'a> {
             value
         };
         rules.into_iter().map(follow).collect()
+    }
+
+    /// The writer for the properties that the schemas allow without declaring them, if they do not restrict them.
+    pub(super) fn unrestricted(&self) -> Option<Writer<'a>> {
+        let is_restricted = self.writer.members.iter().any(|member| {
+            let keywords = ["additionalProperties", "unevaluatedProperties"].into_iter();
+            let mut rules = keywords.filter_map(|keyword| member.schema.get(keyword));
+            rules.any(|rule| !is_anything(rule))
+        });
+        (!is_restricted).then(|| Writer::of_anything(self.writer.document))
     }
 
     /// The schemas of members and hints for the value of `name`.
