@@ -165,6 +165,14 @@ async fn versions_are_registered_read_and_deleted_through_any_node() {
                 "GET /schemas/ids/1?fetchMaxId=true",
                 with(by_id.clone(), "maxId", json!(2)),
             ),
+            (
+                "GET /schemas/ids/1?includeSubjects=true",
+                with(
+                    by_id.clone(),
+                    "subjects",
+                    json!(["orders-value", "returns"]),
+                ),
+            ),
             ("GET /schemas/ids/1/schema", schema),
             (
                 "GET /schemas/ids/1/subjects",
@@ -370,6 +378,26 @@ async fn protobuf_is_the_same_schema_as_text_and_as_descriptor() {
             ("DELETE /subjects/shop%2Fitem.proto", json!(42206)),
         ])
         .await;
+    let delete = "DELETE /subjects/shop%2Fitem.proto/versions/1";
+    assert_eq!(
+        registry.refuse(delete, &Value::Null, 42206).await,
+        "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=shop/item.proto,version=1}."
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_one_registration_gets_the_version_that_many_name() {
+    const REGISTER: &str = "POST /subjects/orders/versions";
+    let cluster = Cluster::start_with(options(1)).await;
+    let registry = Registry::of(&cluster, 0);
+    let names = ["optional_a", "optional_b", "optional_c", "optional_d"];
+    let bodies = names.map(|name| with(avro(&[name]), "version", json!(1)));
+    let requests = bodies.iter().map(|body| registry.send(REGISTER, body));
+    let responses = futures::future::join_all(requests).await;
+    let mut statuses: Vec<_> = responses.iter().map(|response| response.status).collect();
+    statuses.sort_unstable();
+    assert_eq!(statuses, [200, 422, 422, 422]);
+    assert_eq!(registry.get("/subjects/orders/versions").await, json!([1]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -478,6 +506,7 @@ async fn pages_of_other_sites_and_large_bodies_are_refused() {
     for (name, value, number) in [
         ("origin", "https://shop.example", 403),
         ("content-type", "text/plain", 415),
+        ("accept", "text/html", 406),
     ] {
         let response = ask(&registry.address, &post.clone().header(name, value)).await;
         assert_error(&response.unwrap(), number, name);

@@ -30,6 +30,7 @@
 //! | `status` | The status that the node provides |
 //! | `warning_headers` | Warnings in the headers of a response |
 //! | `problem` | Errors as problem details, and their HTTP statuses |
+//! | `limits` | Fixed limits |
 
 mod body;
 mod config;
@@ -38,6 +39,7 @@ mod console;
 mod extract;
 #[doc(hidden)]
 pub mod fuzzing;
+mod limits;
 mod middleware;
 mod problem;
 mod routes;

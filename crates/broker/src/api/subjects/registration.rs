@@ -3,7 +3,7 @@
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{
-    Import, Registration, SubjectCommand, SubjectRejection, SubjectVersion,
+    Import, Registration, Subject, SubjectCommand, SubjectRejection, SubjectVersion,
 };
 use flotilla_types::{ErrorCode, SchemaGuid, SchemaId, SubjectMode, SubjectName, WorkName};
 use tokio::time::Instant;
@@ -112,12 +112,14 @@ async fn plan(
     let name = name.clone();
     let payer = service.payer(origin);
     let now = service.node.now();
+    let expected = request.version;
     compute_until(origin, deadline, move || {
         let candidate = source.parse(&registry.table, normalizes)?;
         let subject = registry.table.subject(&name);
         if let Some(subject) = subject
             && let Some(version) = candidate.find_in(&registry, subject, Deleted::Excluded)?
         {
+            require_number(&name, expected, version.number)?;
             return Ok(Plan::Exists(version));
         }
         let mode = settings.mode();
@@ -125,6 +127,8 @@ async fn plan(
             let subject = Some(name);
             return Err(from_subject_rejection(&SubjectRejection::WrongMode { subject, mode }));
         }
+        // The revision in the command keeps this true until it is applied.
+        require_number(&name, expected, subject.map_or(1, Subject::next_number))?;
         let level = settings.compatibility();
         let versions = compared_versions(subject, level);
         let mut comparison = compare(&registry, &candidate.parsed, &versions, level)?;
@@ -136,7 +140,7 @@ async fn plan(
             return Err(ApiError::new(ErrorCode::SchemaIncompatible, errors::shortened(&message)));
         }
         if let Err(error) = candidate.parsed.check_defaults() {
-            // Confluent's registry refuses this only when it normalizes.
+            // Older versions of Confluent's registry refuse this only when they normalize, so such schemas are in use.
             let message = errors::shortened(&error.to_string());
             if normalizes {
                 return Err(ApiError::new(ErrorCode::SchemaInvalid, message));
@@ -155,6 +159,16 @@ async fn plan(
         Ok(Plan::Add(Box::new(registration), comparison.warnings))
     })
     .await
+}
+
+fn require_number(name: &SubjectName, expected: Option<u32>, number: u32) -> Result<(), ApiError> {
+    let Some(expected) = expected.filter(|expected| *expected != number) else {
+        return Ok(());
+    };
+    let message = format!(
+        "the schema would be version {number} of subject {name}, not version {expected}: remove version from the request"
+    );
+    Err(ApiError::new(ErrorCode::SchemaInvalid, message))
 }
 
 /// Otherwise a producer could decide what the topic accepts.

@@ -9,10 +9,13 @@ use super::parameters::Version;
 use crate::middleware::error_numbers::ErrorNumber;
 use crate::problem::Problem;
 
+const REFERENCED: &str = "One or more references exist to the schema";
+
 /// The `error_code` of a response. Its first three digits are the status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u16)]
 pub(super) enum Number {
+    NotAcceptable = 406,
     Incompatible = 409,
     Unprocessable = 422,
     Denied = 40301,
@@ -128,6 +131,7 @@ impl RegistryError {
             Some(Number::VersionNotSoftDeleted) => {
                 format!("Subject '{subject}' Version {version} {NOT_SOFT}")
             }
+            Some(Number::Referenced) => format!("{REFERENCED}: {}", error.problem.detail()),
             Some(Number::Incompatible) => format!(
                 "Schema being registered is incompatible with an earlier schema: {}",
                 error.problem.detail()
@@ -136,6 +140,19 @@ impl RegistryError {
         };
         error.problem = error.problem.with_detail(message);
         error
+    }
+
+    /// The error of a soft deletion of one version. Its message needs no details, because `/referencedby` lists them.
+    pub(super) fn about_soft_deletion(
+        error: ClientError,
+        subject: &SubjectName,
+        number: u32,
+    ) -> Self {
+        if Number::of(&error) != Some(Number::Referenced) {
+            return Self::about(error, subject, Version::Number(number));
+        }
+        let key = format!("{{magic=1,keytype=SCHEMA,subject={subject},version={number}}}");
+        Self::new(Number::Referenced, format!("{REFERENCED} {key}."))
     }
 }
 

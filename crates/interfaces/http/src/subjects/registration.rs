@@ -2,15 +2,15 @@
 
 use axum::Json;
 use axum::http::HeaderMap;
+use flotilla_client::Client;
 use flotilla_client::internal::subjects::{
-    DescribeSubjectRequest, FindSubjectVersionRequest, GetRegisteredSchemaRequest,
-    ImportSubjectVersionRequest, RegisterSubjectVersionRequest, call,
+    FindSubjectVersionRequest, GetRegisteredSchemaRequest, ImportSubjectVersionRequest,
+    RegisterSubjectVersionRequest, call,
 };
-use flotilla_client::{Client, ErrorCode};
 use flotilla_types::SubjectName;
 
 use super::bodies::{SchemaBody, SchemaRequest, VersionBody};
-use super::errors::{Number, RegistryError, required};
+use super::errors::RegistryError;
 use super::parameters::{Parameters, Version, subject_name};
 use super::unsupported::refusal;
 use crate::extract::{Caller, InBody, InPath};
@@ -99,60 +99,15 @@ async fn add(
     normalize: bool,
     body: SchemaRequest,
 ) -> Result<(VersionBody, Vec<String>), RegistryError> {
-    let expected = body.version();
     let request = RegisterSubjectVersionRequest {
         subject: subject.to_string(),
+        version: body.version(),
         source: Some(body.into_source()?),
         normalize,
         connector: None,
     };
-    if let Some(expected) = expected {
-        check_version(client, &request, expected).await?;
-    }
     let added = call(client, request).await;
     let added = added.map_err(|error| RegistryError::about(error, subject, Version::Latest))?;
     let version = VersionBody::new(added.version, added.schema)?;
-    if let Some(expected) = expected.filter(|expected| *expected != version.version) {
-        let message = format!(
-            "the schema is registered as version {} of {subject}, not as version {expected}",
-            version.version
-        );
-        return Err(RegistryError::new(Number::InvalidSchema, message));
-    }
     Ok((version, added.warnings))
-}
-
-/// A request with a version but without an id must name the next version, or one that has this schema already.
-async fn check_version(
-    client: &Client,
-    request: &RegisterSubjectVersionRequest,
-    expected: u32,
-) -> Result<(), RegistryError> {
-    let subject = Some(request.subject.clone());
-    let described = call(client, DescribeSubjectRequest { subject }).await?;
-    let versions = required(described.subject)?.versions;
-    let next = versions
-        .last()
-        .map_or(1, |last| last.version.saturating_add(1));
-    if expected == next {
-        return Ok(());
-    }
-    let lookup = FindSubjectVersionRequest {
-        subject: request.subject.clone(),
-        source: request.source.clone(),
-        normalize: request.normalize,
-        ..FindSubjectVersionRequest::default()
-    };
-    match call(client, lookup).await {
-        // The caller compares the numbers.
-        Ok(_) => Ok(()),
-        Err(error) if error.code() == ErrorCode::UnknownSchema => {
-            let message = format!(
-                "the next version of {} is {next}, not {expected}: remove version from the request",
-                request.subject
-            );
-            Err(RegistryError::new(Number::InvalidSchema, message))
-        }
-        Err(error) => Err(error.into()),
-    }
 }

@@ -15,11 +15,9 @@ use super::bodies::{SchemaBody, VersionBody};
 use super::errors::{Number, RegistryError, required};
 use super::parameters::{Deleted, Parameters};
 use crate::extract::{Caller, InPath};
+use crate::limits::SCHEMA_LIST_BYTES_MAX;
 use crate::problem::{Problem, ProblemCode};
 use crate::state::HttpState;
-
-/// Maximum size of the schemas in one response of `GET /schemas`, in bytes. Many versions can have the same large schema.
-const LIST_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -29,6 +27,9 @@ pub(super) struct ByIdBody {
     /// The highest id in the subjects that the caller may describe. Only with `fetchMaxId`.
     #[serde(skip_serializing_if = "Option::is_none")]
     max_id: Option<u32>,
+    /// Only with `includeSubjects`, which Karapace's clients send.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subjects: Option<Vec<String>>,
 }
 
 #[derive(Serialize)]
@@ -71,9 +72,9 @@ pub(super) async fn list(
         };
         let body = VersionBody::new(Some(version), schema)?;
         size += body.schema.size();
-        if size > LIST_BYTES_MAX {
+        if size > SCHEMA_LIST_BYTES_MAX {
             let message = format!(
-                "the schemas have more than {LIST_BYTES_MAX} bytes: read them in parts, with offset and a limit of at most {}",
+                "the schemas have more than {SCHEMA_LIST_BYTES_MAX} bytes: read them in parts, with offset and a limit of at most {}",
                 bodies.len()
             );
             return Err(RegistryError::new(Number::Unprocessable, message));
@@ -105,7 +106,15 @@ pub(super) async fn by_id(
         let versions = listed.iter().flat_map(|subject| &subject.versions);
         max_id = versions.map(|version| version.id).max();
     }
-    Ok(Json(ByIdBody { schema, max_id }))
+    let mut subjects = None;
+    if parameters.flag("includeSubjects")? {
+        subjects = Some(read_subjects(&caller.client, &id, &parameters).await?);
+    }
+    Ok(Json(ByIdBody {
+        schema,
+        max_id,
+        subjects,
+    }))
 }
 
 pub(super) async fn text(
@@ -128,13 +137,7 @@ pub(super) async fn subjects(
     InPath(id): InPath<String>,
     parameters: Parameters,
 ) -> Result<Json<Vec<String>>, RegistryError> {
-    let versions = read_versions(&caller.client, &id, &parameters).await?;
-    let mut names: Vec<_> = versions
-        .into_iter()
-        .map(|version| version.subject)
-        .collect();
-    names.sort();
-    names.dedup();
+    let names = read_subjects(&caller.client, &id, &parameters).await?;
     Ok(Json(parameters.page()?.of(names)))
 }
 
@@ -183,6 +186,21 @@ async fn read_schema(
     SchemaBody::new(read(client, key, request).await?.schema)
 }
 
+async fn read_subjects(
+    client: &Client,
+    id: &str,
+    parameters: &Parameters,
+) -> Result<Vec<String>, RegistryError> {
+    let versions = read_versions(client, id, parameters).await?;
+    let mut names: Vec<_> = versions
+        .into_iter()
+        .map(|version| version.subject)
+        .collect();
+    names.sort();
+    names.dedup();
+    Ok(names)
+}
+
 async fn read_versions(
     client: &Client,
     id: &str,
@@ -228,15 +246,12 @@ fn request_for_guid(text: &str) -> Result<GetRegisteredSchemaRequest, RegistryEr
     })
 }
 
-/// No schema has an id below 1, and no path has another word.
+/// No schema has an id below 1, and no path has another word. The messages are Confluent's.
 fn schema_id(text: &str) -> Result<u32, RegistryError> {
     match text.parse::<i32>() {
         Ok(id @ 1..) => Ok(id.unsigned_abs()),
         Ok(_) => Err(not_found(text)),
-        Err(_) => {
-            let detail = format!("{text:?} is not the id of a schema: use an integer");
-            Err(Problem::new(ProblemCode::RouteNotFound, detail).into())
-        }
+        Err(_) => Err(Problem::new(ProblemCode::RouteNotFound, "HTTP 404 Not Found").into()),
     }
 }
 

@@ -16,6 +16,10 @@ use super::unsupported::{UnsupportedField, refusal, refuse_fields};
 use crate::extract::{Caller, InBody, InPath};
 use crate::state::HttpState;
 
+/// Confluent's message, which scripts compare.
+const INVALID_LEVEL: &str = "Invalid compatibility level. Valid values are none, backward, forward, full, \
+                             backward_transitive, forward_transitive, and full_transitive";
+
 /// The subject in the path. `None` stands for the defaults.
 pub(super) struct Scope(Option<SubjectName>);
 
@@ -272,8 +276,8 @@ impl ConfigRequest {
             return Err(RegistryError::new(Number::InvalidCompatibility, message));
         }
         let level = level.as_deref().map(CompatibilityLevel::parse).transpose();
-        let level = level
-            .map_err(|error| RegistryError::new(Number::InvalidCompatibility, error.to_string()))?;
+        let level =
+            level.map_err(|_| RegistryError::new(Number::InvalidCompatibility, INVALID_LEVEL))?;
         Ok(ChangeBody {
             compatibility: level.map(|level| level.to_string()),
             normalize: self.normalize,

@@ -141,12 +141,17 @@ async fn delete_versions(
     parameters: &Parameters,
 ) -> Result<Vec<u32>, RegistryError> {
     let subject = subject_name(subject)?;
+    let permanent = parameters.flag("permanent")?;
     let request = DeleteSubjectVersionsRequest {
         subject: subject.to_string(),
         version: version.map(Version::number_or_zero),
-        permanent: parameters.flag("permanent")?,
+        permanent,
     };
     let deleted = subjects::delete(client, request).await;
-    deleted
-        .map_err(|error| RegistryError::about(error, &subject, version.unwrap_or(Version::Latest)))
+    deleted.map_err(|error| match version {
+        Some(Version::Number(number)) if !permanent => {
+            RegistryError::about_soft_deletion(error, &subject, number)
+        }
+        _ => RegistryError::about(error, &subject, version.unwrap_or(Version::Latest)),
+    })
 }

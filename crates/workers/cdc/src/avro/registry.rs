@@ -98,6 +98,7 @@ impl Registry {
             source: Some(source),
             normalize: false,
             connector: Some(connector.to_owned()),
+            version: None,
         };
         call(&self.client, request).await
     }

@@ -78,7 +78,7 @@ impl Subject {
         self.connectors.contains(name)
     }
 
-    pub(super) fn next_number(&self) -> u32 {
+    pub fn next_number(&self) -> u32 {
         self.versions.last().map_or(1, |last| last.number + 1)
     }
 
