@@ -64,7 +64,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("kafka", &["batch", "client", "config", "identity", "ingress", "local", "net", "pages", "types"]),
     ("text", &["client", "ingress", "net", "types"]),
     // workers
-    ("cdc", &["avro", "cdc-config", "client", "compute", "formats", "json", "net", "postgres", "protocol", "secrets", "transforms", "types", "worker"]),
+    ("cdc", &["avro", "cdc-config", "client", "codec", "compute", "formats", "json", "net", "postgres", "protocol", "secrets", "transforms", "types", "worker"]),
     ("monitor", &["client"]),
     ("postgres", &["net", "types"]),
     ("push", &["client", "codec", "compute", "config", "filter", "json", "local", "net", "otlp", "protocol", "secrets", "types", "worker"]),

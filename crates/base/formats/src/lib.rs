@@ -3,6 +3,7 @@
 //! This crate does no I/O, and knows neither subjects nor topics. Callers control the cost of parsing, comparing and decoding,
 //! so these must not run on threads that serve requests.
 
+mod cache;
 mod decimals;
 mod error;
 mod framing;
@@ -10,8 +11,9 @@ mod json_schema;
 mod part;
 mod schema;
 
+pub use cache::Cache;
 pub use decimals::Decimals;
 pub use error::{DecodeError, EncodeError, ParseError};
 pub use framing::{Framed, FramingError, SchemaKey, prefix};
 pub use part::Part;
-pub use schema::Schema;
+pub use schema::{Schema, avro_body, avro_value};

@@ -205,7 +205,7 @@ fn texts(reasons: &[impl ToString]) -> Vec<String> {
 }
 
 /// Confluent's serializers write a value of only bytes without its length.
-fn avro_value<'a>(schema: &flotilla_avro::Schema, body: &'a [u8]) -> Cow<'a, [u8]> {
+pub fn avro_value<'a>(schema: &flotilla_avro::Schema, body: &'a [u8]) -> Cow<'a, [u8]> {
     if !schema.is_bytes() {
         return Cow::Borrowed(body);
     }
@@ -214,8 +214,8 @@ fn avro_value<'a>(schema: &flotilla_avro::Schema, body: &'a [u8]) -> Cow<'a, [u8
     Cow::Owned(value)
 }
 
-/// The inverse of [`avro_value`].
-fn avro_body<'a>(schema: &flotilla_avro::Schema, value: &'a [u8]) -> &'a [u8] {
+/// The inverse of [`avro_value`]. `value` must be valid for the schema.
+pub fn avro_body<'a>(schema: &flotilla_avro::Schema, value: &'a [u8]) -> &'a [u8] {
     if !schema.is_bytes() {
         return value;
     }

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use flotilla_formats::{Schema, SchemaKey};
+use flotilla_formats::{Cache, Schema, SchemaKey};
 use flotilla_protocol::{ApiError, ErrorReason};
 use flotilla_state::metadata::{RegisteredSchema, SchemaDigest, SchemaReference, SubjectTable};
 use flotilla_types::{ErrorCode, SchemaId};
-use lru::LruCache;
 use parking_lot::Mutex;
 
 use crate::limits::{
@@ -15,28 +14,20 @@ use crate::limits::{
 };
 
 /// The schemas that were used last.
-pub(crate) struct CompiledSchemas(Mutex<Cache>);
-
-struct Cache {
-    schemas: LruCache<SchemaDigest, Arc<Schema>>,
-    bytes: usize,
-}
+pub(crate) struct CompiledSchemas(Mutex<Cache<SchemaDigest, Arc<Schema>>>);
 
 /// A schema that another one needs, with the name by which it is referred to.
 pub(crate) type Dependency<'a> = (&'a str, &'a RegisteredSchema);
 
 impl Default for CompiledSchemas {
     fn default() -> Self {
-        Self(Mutex::new(Cache {
-            schemas: LruCache::unbounded(),
-            bytes: 0,
-        }))
+        Self(Mutex::new(Cache::new(COMPILED_SCHEMAS_BYTES_MAX)))
     }
 }
 
 impl CompiledSchemas {
     pub(crate) fn cached(&self, schema: &RegisteredSchema) -> Option<Arc<Schema>> {
-        self.0.lock().schemas.get(&schema.digest).cloned()
+        self.0.lock().get(&schema.digest)
     }
 
     /// This can take long, so it must run in the pool for computations.
@@ -58,23 +49,9 @@ impl CompiledSchemas {
             );
             ApiError::new(ErrorCode::Internal, message)
         })?);
-        self.0.lock().insert(stored.digest, schema.clone());
+        let bytes = schema.memory_bytes();
+        self.0.lock().insert(stored.digest, schema.clone(), bytes);
         Ok(schema)
-    }
-}
-
-impl Cache {
-    fn insert(&mut self, digest: SchemaDigest, schema: Arc<Schema>) {
-        self.bytes += schema.memory_bytes();
-        if let Some(replaced) = self.schemas.put(digest, schema) {
-            self.bytes -= replaced.memory_bytes();
-        }
-        while self.bytes > COMPILED_SCHEMAS_BYTES_MAX
-            && self.schemas.len() > 1
-            && let Some((_, oldest)) = self.schemas.pop_lru()
-        {
-            self.bytes -= oldest.memory_bytes();
-        }
     }
 }
 

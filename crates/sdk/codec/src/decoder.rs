@@ -10,14 +10,13 @@ use flotilla_client::internal::subjects::{
     GetRegisteredSchemaRequest, GetRegisteredSchemaResponse, call,
 };
 use flotilla_client::{ApiError, Client, ClientError, ConsumerRecord};
-use flotilla_formats::{Framed, Part, Schema, SchemaKey};
+use flotilla_formats::{Cache, Framed, Part, Schema, SchemaKey};
 use flotilla_types::{ErrorCode, SchemaId, SchemaType};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-use crate::cache::Cache;
 use crate::limits::{DECODED_BYTES_MAX, DECODER_CACHE_BYTES_MAX, LOADED_SCHEMAS_BYTES_MAX};
 use crate::{DecodeError, Decoded, RecordPart, RegisteredSchema, Schemas};
 
@@ -31,7 +30,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Decoder {
     client: Client,
     /// Unknown ids are not cached: the next registration can assign them.
-    cache: Arc<Mutex<Cache>>,
+    cache: Arc<Mutex<Cache<SchemaKey, Arc<RegisteredSchema>>>>,
 }
 
 impl Decoder {
@@ -40,7 +39,7 @@ impl Decoder {
         Self { client, cache }
     }
 
-    /// Decodes one payload in the pool for computations. `header` is its [`schema_header`](crate::schema_header).
+    /// Decodes one payload in the pool for computations. `header` is that of its [`RecordPart`].
     pub async fn decode(
         &self,
         payload: &[u8],
@@ -118,7 +117,7 @@ impl Decoder {
         key: SchemaKey,
         deadline: Instant,
     ) -> Result<Arc<RegisteredSchema>, DecodeError> {
-        let cached = self.cache.lock().get(key);
+        let cached = self.cache.lock().get(&key);
         if let Some(schema) = cached {
             return Ok(schema);
         }

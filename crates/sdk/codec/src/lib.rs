@@ -5,7 +5,6 @@
 //! [`Decoder::decode`] is for one payload. For many, get their [`Schemas`] with [`Decoder::load`], and use these in one call of
 //! `flotilla_compute::run`.
 
-mod cache;
 mod decoder;
 mod encoder;
 mod error;
@@ -21,5 +20,5 @@ pub use flotilla_formats::{
     Decimals, DecodeError as PayloadError, EncodeError, Framed, FramingError, Part, SchemaKey,
 };
 pub use record_encoder::{RecordEncodeError, RecordEncoder};
-pub use record_part::{RecordPart, schema_header};
+pub use record_part::RecordPart;
 pub use schemas::{Decoded, RegisteredSchema, Schemas};

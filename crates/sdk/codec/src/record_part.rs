@@ -1,12 +1,13 @@
 //! The key or the value of a record, with the header that can name its schema.
 
-use flotilla_client::{ConsumerRecord, Header};
+use flotilla_client::ConsumerRecord;
 use flotilla_formats::{Framed, FramingError, Part, SchemaKey};
 use flotilla_types::SchemaId;
 
 #[derive(Clone, Copy, Debug)]
 pub struct RecordPart<'a> {
     pub payload: &'a [u8],
+    /// The value of the last header that names the schema of this part.
     pub header: Option<&'a [u8]>,
 }
 
@@ -17,7 +18,9 @@ impl<'a> RecordPart<'a> {
             Part::Key => record.key.as_deref()?,
             Part::Value => record.value.as_deref()?,
         };
-        let header = schema_header(&record.headers, part);
+        let mut headers = record.headers.iter();
+        let header = headers.rfind(|header| header.key == part.header_name());
+        let header = header.and_then(|header| header.value.as_deref());
         Some(Self { payload, header })
     }
 
@@ -35,11 +38,4 @@ impl<'a> RecordPart<'a> {
         };
         (is_plausible || self.header.is_some()).then_some(schema)
     }
-}
-
-/// The value of the last header that names the schema of `part`.
-pub fn schema_header(headers: &[Header], part: Part) -> Option<&[u8]> {
-    let mut headers = headers.iter();
-    let header = headers.rfind(|header| header.key == part.header_name())?;
-    header.value.as_deref()
 }

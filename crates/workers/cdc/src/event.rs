@@ -1,6 +1,7 @@
 //! Records that a connector writes.
 
 use bytes::Bytes;
+use flotilla_formats::{avro_body, avro_value};
 use flotilla_transforms::{AvroSchema, AvroSchemas};
 
 /// Limit of the JSON of an Avro key or value. JSON needs up to six bytes for a character.
@@ -72,10 +73,13 @@ impl Event {
 type Convert = fn(&AvroSchema, &[u8]) -> Option<Bytes>;
 
 fn to_json(schema: &AvroSchema, body: &[u8]) -> Option<Bytes> {
-    let json = schema.parsed().ok()?.to_json(body, DECODED_BYTES_MAX);
+    let schema = schema.parsed().ok()?;
+    let json = schema.to_json(&avro_value(schema, body), DECODED_BYTES_MAX);
     json.ok().map(Bytes::from)
 }
 
 fn from_json(schema: &AvroSchema, json: &[u8]) -> Option<Bytes> {
-    schema.parsed().ok()?.from_json(json).ok().map(Bytes::from)
+    let schema = schema.parsed().ok()?;
+    let value = schema.from_json(json).ok()?;
+    Some(Bytes::copy_from_slice(avro_body(schema, &value)))
 }

@@ -5,7 +5,7 @@ use flotilla_client::internal::subjects::{
     DescribeSubjectRequest, GetRegisteredSchemaRequest, RegisterSubjectVersionRequest,
     RegisterSubjectVersionResponse, SchemaSource, call,
 };
-use flotilla_client::{Client, ClientError, ErrorCode};
+use flotilla_client::{ApiError, Client, ClientError, ErrorCode};
 use flotilla_transforms::AvroSchema;
 use flotilla_types::{SchemaId, SchemaType, SubjectName};
 use serde_json::Value;
@@ -46,9 +46,12 @@ impl Registry {
             .unwrap_or_default();
         let dependencies = response.dependencies.iter();
         let references = dependencies.map(|schema| (schema.name.as_str(), schema.text.as_str()));
-        // The registry has parsed it with the same code.
         let avro = if source.schema_type == SchemaType::Avro.as_str() {
-            flotilla_avro::Schema::parse(&source.text, &Vec::from_iter(references)).ok()
+            let parsed = flotilla_avro::Schema::parse(&source.text, &Vec::from_iter(references));
+            Some(parsed.map_err(|error| {
+                let message = format!("this release cannot parse schema {id}: {error}");
+                ApiError::new(ErrorCode::SchemaInvalid, message)
+            })?)
         } else {
             None
         };

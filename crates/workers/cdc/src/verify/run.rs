@@ -201,7 +201,7 @@ impl Run {
             link: &self.link,
             assigned: &self.assigned,
             tables: &mut shared.reader,
-            decoder: RecordDecoder::new(registry, &self.settings),
+            decoder: RecordDecoder::new(self.access.client(), &self.settings),
             scan: Scan::new(
                 renderer,
                 reader,

@@ -1,55 +1,57 @@
 //! Lets a verification see Avro as JSON. The rows of the table are encoded and decoded again, so that both sides have one form.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_cdc_config::ConnectorSettings;
-use flotilla_client::{ClientError, ConsumerRecord, ErrorCode};
+use flotilla_client::{Client, ConsumerRecord};
+use flotilla_codec::{DecodeError, Decoder, RegisteredSchema};
 use flotilla_formats::{Framed, SchemaKey};
-use flotilla_types::SchemaId;
+use flotilla_types::SchemaType;
 
-use crate::avro::{Registry, framed};
+use crate::error::CaptureError;
 use crate::event::{DECODED_BYTES_MAX, Event};
 
 /// Other programs can write any number of ids to a topic.
-const SCHEMAS_MAX: usize = 256;
+const SCHEMAS_MAX: usize = 128;
 /// Stands for a value that cannot be decoded. No event has this form.
 const UNREADABLE: Bytes = Bytes::from_static(b"false");
 
 /// Decodes the records of a topic, if the connector writes Avro.
 pub(crate) struct RecordDecoder {
-    registry: Registry,
+    decoder: Decoder,
     has_avro_keys: bool,
     has_avro_values: bool,
-    /// `None` if the id is not that of an Avro schema which the owner may read.
-    schemas: BTreeMap<SchemaId, Option<flotilla_avro::Schema>>,
-    /// The ids in the keys so far, the latest last.
-    key_ids: Vec<SchemaId>,
+    /// Ids that the registry does not have, or that the owner may not read.
+    unreadable_ids: BTreeSet<SchemaKey>,
+    /// The schemas of the keys so far, the latest last.
+    key_schemas: Vec<Arc<RegisteredSchema>>,
     /// Number of records whose keys cannot be decoded.
     pub(crate) unreadable_keys: u64,
 }
 
 impl RecordDecoder {
-    pub(crate) fn new(registry: Registry, settings: &ConnectorSettings) -> Self {
+    pub(crate) fn new(client: Client, settings: &ConnectorSettings) -> Self {
         let converters = settings.chain.as_ref().map(|chain| chain.converters);
         Self {
-            registry,
+            decoder: Decoder::new(client),
             has_avro_keys: converters.is_some_and(|converters| converters.key.avro().is_some()),
             has_avro_values: converters.is_some_and(|converters| converters.value.avro().is_some()),
-            schemas: BTreeMap::new(),
-            key_ids: Vec::new(),
+            unreadable_ids: BTreeSet::new(),
+            key_schemas: Vec::new(),
             unreadable_keys: 0,
         }
     }
 
     /// Replaces Avro with its JSON. A record whose key cannot be decoded loses it, and so belongs to no row.
-    pub(crate) async fn decode(&mut self, record: &mut ConsumerRecord) -> Result<(), ClientError> {
+    pub(crate) async fn decode(&mut self, record: &mut ConsumerRecord) -> Result<(), CaptureError> {
         if self.has_avro_keys
             && let Some(key) = record.key.take()
         {
             match self.json_of(&key).await? {
-                Some((id, json)) => {
-                    self.note_key_id(id);
+                Some((schema, json)) => {
+                    self.note_key_schema(schema);
                     record.key = Some(json);
                 }
                 None => self.unreadable_keys += 1,
@@ -72,59 +74,59 @@ impl RecordDecoder {
             return Some(event);
         }
         let json = event.key.take()?;
-        let stored = self.key_ids.iter().rev().find_map(|id| {
-            let schema = self.schemas.get(id)?.as_ref()?;
-            let body = schema.from_json(&json).ok()?;
-            let is_same = schema.to_json(&body, DECODED_BYTES_MAX).ok()?.as_bytes() == json;
-            is_same.then(|| framed(*id, &body))
+        let stored = self.key_schemas.iter().rev().find_map(|known| {
+            let key = known.schema.from_json(known.id, &json).ok()?;
+            let framed = Framed::parse(&key, None).ok()?;
+            let decoded = known.schema.to_json(&framed, DECODED_BYTES_MAX).ok()?;
+            (decoded.as_bytes() == json).then_some(key)
         });
-        event.key = Some(stored?);
+        event.key = Some(stored?.into());
         Some(event)
     }
 
-    async fn json_of(&mut self, bytes: &[u8]) -> Result<Option<(SchemaId, Bytes)>, ClientError> {
+    async fn json_of(
+        &mut self,
+        bytes: &[u8],
+    ) -> Result<Option<(Arc<RegisteredSchema>, Bytes)>, CaptureError> {
         let Ok(framed) = Framed::parse(bytes, None) else {
             return Ok(None);
         };
-        let SchemaKey::Id(id) = framed.schema else {
+        let Some(known) = self.schema(framed.schema).await? else {
             return Ok(None);
         };
-        if !self.schemas.contains_key(&id) {
-            Box::pin(self.load(id)).await?;
-        }
-        let schema = self.schemas.get(&id).and_then(Option::as_ref);
-        let json = schema.and_then(|schema| schema.to_json(framed.body(), DECODED_BYTES_MAX).ok());
-        Ok(json.map(|json| (id, json.into())))
+        let json = known.schema.to_json(&framed, DECODED_BYTES_MAX).ok();
+        Ok(json.map(|json| (known, json.into())))
     }
 
-    async fn load(&mut self, id: SchemaId) -> Result<(), ClientError> {
-        let registered = match self.registry.schema(id).await {
-            Err(error)
-                if matches!(
-                    error.code(),
-                    ErrorCode::PermissionDenied | ErrorCode::InvalidArgument
-                ) =>
-            {
-                None
+    /// `None` if the id is not that of an Avro schema which the owner may read.
+    async fn schema(
+        &mut self,
+        id: SchemaKey,
+    ) -> Result<Option<Arc<RegisteredSchema>>, CaptureError> {
+        if self.unreadable_ids.contains(&id) {
+            return Ok(None);
+        }
+        match self.decoder.schema(id).await {
+            Ok(known) => Ok((known.schema.schema_type() == SchemaType::Avro).then_some(known)),
+            Err(DecodeError::UnknownSchema { .. } | DecodeError::Denied { .. }) => {
+                if self.unreadable_ids.len() >= SCHEMAS_MAX {
+                    self.unreadable_ids.clear();
+                }
+                self.unreadable_ids.insert(id);
+                Ok(None)
             }
-            registered => registered?,
-        };
-        if self.schemas.len() >= SCHEMAS_MAX {
-            self.schemas.retain(|id, _| self.key_ids.contains(id));
+            Err(error @ DecodeError::Unavailable { .. }) => {
+                Err(CaptureError::Transient(error.to_string()))
+            }
+            Err(error) => Err(CaptureError::Permanent(error.to_string())),
         }
-        self.schemas
-            .insert(id, registered.and_then(|schema| schema.avro));
-        Ok(())
     }
 
-    fn note_key_id(&mut self, id: SchemaId) {
-        if self.key_ids.last() == Some(&id) {
-            return;
-        }
-        self.key_ids.retain(|known| *known != id);
-        self.key_ids.push(id);
-        if self.key_ids.len() > SCHEMAS_MAX / 2 {
-            self.key_ids.remove(0);
+    fn note_key_schema(&mut self, schema: Arc<RegisteredSchema>) {
+        self.key_schemas.retain(|known| known.id != schema.id);
+        self.key_schemas.push(schema);
+        if self.key_schemas.len() > SCHEMAS_MAX {
+            self.key_schemas.remove(0);
         }
     }
 }
