@@ -56,8 +56,10 @@ impl Tables {
             }
         }
         let mut table = Table::new(relation, definition.as_ref(), |id| Arc::clone(&types[&id]));
-        for place in unknown.into_iter().filter(|_| settings.has_avro()) {
-            saved.restore(&table.full_name(), &mut table.columns[place]);
+        if settings.has_avro() {
+            for place in unknown {
+                saved.restore(&table.full_name(), &mut table.columns[place]);
+            }
         }
         let captured = Captured::new(settings, Arc::new(table));
         self.tables.insert(relation.id, Some(captured));

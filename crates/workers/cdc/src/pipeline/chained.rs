@@ -156,8 +156,10 @@ fn avro_parts(chain: &Chain, has_outbox: bool) -> AvroParts {
     // The steps before an event router get envelopes, of which the router needs the row.
     let needs_envelope = has_outbox && !chain.around_outbox().0.is_empty();
     let at_once = |side| {
-        let is_needed = needs_envelope || chain.steps.iter().any(|step| step.action.touches(side));
-        converter_of(chain, side).avro().filter(|_| !is_needed)
+        if needs_envelope || chain.steps.iter().any(|step| step.action.touches(side)) {
+            return None;
+        }
+        converter_of(chain, side).avro()
     };
     AvroParts {
         key: at_once(Side::Key),

@@ -215,7 +215,8 @@ impl DebeziumTable {
                 .filter_map(|place| FieldWriter::new(settings, table, *place, is_key, losses));
             fields.collect()
         };
-        let (key, mut fields) = (fields(&selected.key, true), fields(&selected.values, false));
+        let key = fields(&selected.key, true);
+        let mut fields = fields(&selected.values, false);
         let mut without_placeholder = Vec::new();
         for field in &mut fields {
             let is_key = selected.key.contains(&field.place);

@@ -159,10 +159,11 @@ fn judge_filter(filter: &Filter, decoded: &DecodedRecord) -> Result<Verdict, Pro
     let evaluation = filter
         .explain(&facts, key_format, is_abandoned)
         .map_err(|error| {
-            let (offset, partition) = (record.offset, record.partition);
+            let offset = record.offset;
+            let partition = record.partition;
             Problem::invalid(format!(
                 "filter: too expensive for offset {offset} of partition {partition}: {error}; \
-             simplify it, or exclude that record"
+                 simplify it, or exclude that record"
             ))
         })?;
     if evaluation == Evaluation::True {
