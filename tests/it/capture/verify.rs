@@ -22,9 +22,10 @@ use crate::support::topics::name;
 const TABLES: &str = "
     CREATE TABLE orders (id int PRIMARY KEY, item text, stock int);
     INSERT INTO orders SELECT n, 'item ' || n, n FROM generate_series(1, 1500) n;
-    CREATE TABLE pages (id int PRIMARY KEY, views int, body text);
-    ALTER TABLE pages ALTER COLUMN body SET STORAGE EXTERNAL;
-    INSERT INTO pages SELECT n, 0, repeat('x', 5000) FROM generate_series(1, 9) n;
+    CREATE TABLE pages (id int PRIMARY KEY, views int, body text, links int[], weights float8[]);
+    ALTER TABLE pages ALTER body SET STORAGE EXTERNAL, ALTER links SET STORAGE EXTERNAL, ALTER weights SET STORAGE EXTERNAL;
+    INSERT INTO pages SELECT n, 0, repeat('x', 5000), array_fill(n, ARRAY[900]), array_fill(0.5, ARRAY[900])
+        FROM generate_series(1, 9) n;
     CREATE TABLE notes (text text);
     ALTER TABLE notes REPLICA IDENTITY FULL;
     CREATE TABLE drafts (text text);
@@ -123,7 +124,7 @@ async fn find_planted_differences(nodes: u64) {
     )
     .await;
     wait_for_phase(&client, ConnectorPhase::Streaming).await;
-    let changes = "UPDATE pages SET views = 1; BEGIN; TRUNCATE orders; \
+    let changes = "UPDATE pages SET views = 1; UPDATE pages SET weights = NULL WHERE id = 9; BEGIN; TRUNCATE orders; \
                    INSERT INTO orders SELECT n, 'item ' || n, n FROM generate_series(1, 1400) n; COMMIT";
     session.execute(changes).await.unwrap();
 

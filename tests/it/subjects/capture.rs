@@ -136,7 +136,7 @@ async fn avro_events_are_verified_and_repaired() {
             body text NOT NULL, weights float8[] NOT NULL);
         ALTER TABLE orders ALTER body SET STORAGE EXTERNAL, ALTER weights SET STORAGE EXTERNAL;
         INSERT INTO orders SELECT n, E'"ü"\n\b', n + 0.5, 1.25, 'NaN', '1970-01-03', '(1,2)', '\x00ff', NULL,
-            repeat('x', 3000), array_fill(0.5, ARRAY[CASE n WHEN 2 THEN 900 ELSE 1 END]) FROM generate_series(1, 5) n"#;
+            repeat('x', 3000), array_fill(0.5, ARRAY[CASE n WHEN 1 THEN 1 ELSE 900 END]) FROM generate_series(1, 5) n"#;
     session.execute(table).await.unwrap();
     let more = [
         ("field.name.adjustment.mode", "avro"),
@@ -145,10 +145,10 @@ async fn avro_events_are_verified_and_repaired() {
     connect(&client, &postgres, &[&AVRO[..], &more].concat()).await;
     wait_for_phase(&client, ConnectorPhase::Streaming).await;
     let changes =
-        "UPDATE orders SET price = -3 WHERE id IN (1, 2); DELETE FROM orders WHERE id = 2";
+        "UPDATE orders SET price = -3 WHERE id IN (1, 2, 5); DELETE FROM orders WHERE id = 2";
     session.execute(changes).await.unwrap();
 
-    let all = records(&client, "orders", 9).await;
+    let all = records(&client, "orders", 10).await;
     let of_row = |id: i64| Vec::from_iter(all.iter().filter(|decoded| decoded.key["id"] == id));
     let updated = &of_row(1)[1].value["after"];
     for (field, expected) in [
@@ -164,7 +164,7 @@ async fn avro_events_are_verified_and_repaired() {
     ] {
         assert_eq!(updated[field], expected, "{field}");
     }
-    assert_eq!(of_row(2)[1].value["after"]["weights"], Value::Null);
+    assert_eq!(of_row(5)[1].value["after"]["weights"], Value::Null);
     assert_eq!(of_row(2)[2].value["op"], "d");
     assert_eq!(of_row(2)[3].record.value, None);
     assert_eq!(version_count(&client, "orders-value").await, 1);

@@ -13,6 +13,10 @@ pub(crate) const ABSENT: u32 = 0;
 pub(crate) const UNCHANGED: u32 = 1;
 /// The checksum of `null`.
 pub(crate) const NULL: u32 = 2;
+/// A bit beside a checksum: the event has `null`, which also stands for an unchanged large value of this field.
+pub(crate) const OR_NULL: u32 = 1 << 31;
+/// PostgreSQL hardly ever stores a value outside of its row if its JSON is shorter.
+const LARGE_VALUE_BYTES_MIN: usize = 64;
 const CHECKSUM_BYTES: usize = size_of::<u32>();
 /// More than a table can have columns. Flattened documents can have any number of fields.
 const FIELDS_MAX: usize = 2_000;
@@ -31,22 +35,27 @@ struct Field {
     name: Vec<u8>,
     /// It describes the change and not the row.
     is_ignored: bool,
-    /// What events contain for an unchanged large value.
+    /// What events contain for an unchanged large value. For some types, such as `float8[]`, it is `null`.
     placeholder: Option<Vec<u8>>,
+    /// In a row of the table.
+    has_large_value: bool,
 }
 
 impl Fields {
     /// Adds the fields of a row of the table. Returns false if there are too many.
     pub(super) fn learn(&mut self, row: &[u8]) -> bool {
-        let mut names = members(row).enumerate();
-        names.all(|(expected, (name, _))| self.place(name, expected).is_some() || self.add(name))
+        for (expected, (name, value)) in members(row).enumerate() {
+            let Some(place) = self.place(name, expected).or_else(|| self.add(name)) else {
+                return false;
+            };
+            self.fields[place].has_large_value |= value.len() >= LARGE_VALUE_BYTES_MIN;
+        }
+        true
     }
 
     pub(super) fn ignore(&mut self, name: &[u8]) {
-        if let Some(place) = self.places.get(name) {
-            self.fields[*place].is_ignored = true;
-        } else if self.add(name) {
-            self.ignore(name);
+        if let Some(place) = self.places.get(name).copied().or_else(|| self.add(name)) {
+            self.fields[place].is_ignored = true;
         }
     }
 
@@ -71,17 +80,34 @@ impl Fields {
                 continue;
             }
             known += 1;
-            if field.placeholder.as_deref() == Some(value) {
-                set(out, place, UNCHANGED);
-            } else if value == b"null" {
+            if value == b"null" {
                 set(out, place, NULL);
+            } else if field.placeholder.as_deref() == Some(value) {
+                set(out, place, UNCHANGED);
             } else {
                 let mut hasher = self.hasher.build_hasher();
                 hasher.write(value);
-                set(out, place, (hasher.finish() as u32).max(NULL + 1));
+                set(
+                    out,
+                    place,
+                    (hasher.finish() as u32 & !OR_NULL).max(NULL + 1),
+                );
             }
         }
         known
+    }
+
+    /// Marks the nulls of an update that can also be unchanged large values.
+    pub(super) fn mark_ambiguous_nulls(&self, out: &mut [u8]) {
+        let (checksums, _) = out.as_chunks_mut::<CHECKSUM_BYTES>();
+        for (field, checksum) in self.fields.iter().zip(checksums) {
+            if field.has_large_value
+                && *checksum == NULL.to_le_bytes()
+                && field.placeholder.as_deref() == Some(b"null".as_slice())
+            {
+                *checksum = (UNCHANGED | OR_NULL).to_le_bytes();
+            }
+        }
     }
 
     /// `names` is a JSON array.
@@ -107,17 +133,20 @@ impl Fields {
         }
     }
 
-    fn add(&mut self, name: &[u8]) -> bool {
-        if self.fields.len() >= FIELDS_MAX {
-            return false;
+    /// Returns the place of the new field. `None` if there are too many.
+    fn add(&mut self, name: &[u8]) -> Option<usize> {
+        let place = self.fields.len();
+        if place >= FIELDS_MAX {
+            return None;
         }
-        self.places.insert(name.to_vec(), self.fields.len());
+        self.places.insert(name.to_vec(), place);
         self.fields.push(Field {
             name: name.to_vec(),
             is_ignored: false,
             placeholder: None,
+            has_large_value: false,
         });
-        true
+        Some(place)
     }
 }
 

@@ -145,6 +145,8 @@ impl EventReader {
             (Some(_), None) => Meaning::Deleted.into(),
             (Some(_), Some(row)) if self.is_marked(row) => Meaning::Deleted.into(),
             (Some(_), Some(row)) if self.fields.write(row, checksums) > 0 => {
+                // Any row can be that of an update.
+                self.fields.mark_ambiguous_nulls(checksums);
                 Meaning::Row { moved_from: None }.into()
             }
             (Some(_), Some(_)) => Meaning::Unreadable.into(),
@@ -194,6 +196,9 @@ impl EventReader {
             (Some(_), _) if envelope.after == b"null" => Meaning::Deleted,
             (Some(key), _) if is_object(envelope.after) => {
                 let known = self.fields.write(envelope.after, checksums);
+                if envelope.operation == b"\"u\"" {
+                    self.fields.mark_ambiguous_nulls(checksums);
+                }
                 if !envelope.unchanged.is_empty() {
                     self.fields.mark_unchanged(envelope.unchanged, checksums);
                 }

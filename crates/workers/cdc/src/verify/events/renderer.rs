@@ -141,7 +141,12 @@ impl Renderer {
         let empty = reader.row(&empty);
         for (name, value) in members(reader.row(&update)) {
             let is_value = |row| member(row, name) == Some(value);
-            if value != b"null" && !is_value(example) && !is_value(empty) {
+            let is_placeholder = if value == b"null" {
+                !self.has_own_form
+            } else {
+                !is_value(example) && !is_value(empty)
+            };
+            if is_placeholder {
                 reader.fields.set_placeholder(name, value);
             }
         }

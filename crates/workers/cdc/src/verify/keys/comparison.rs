@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::entry::{Content, Entry, Stamp};
-use crate::verify::events::{ABSENT, Deletes, NULL, UNCHANGED, checksums};
+use crate::verify::events::{ABSENT, Deletes, NULL, OR_NULL, UNCHANGED, checksums};
 
 /// What can explain a difference.
 #[derive(Clone, Debug)]
@@ -196,11 +196,14 @@ impl Key {
 
     /// With the large values of the previous event in place of unchanged ones, as a consumer keeps them.
     fn completed(&self, new: &[u8]) -> Box<[u8]> {
+        let is_unchanged = |checksum: u32| checksum & !OR_NULL == UNCHANGED;
         match &self.latest {
-            Some((_, State::Row(old))) if checksums(new).any(|checksum| checksum == UNCHANGED) => {
+            Some((_, State::Row(old))) if checksums(new).any(is_unchanged) => {
                 let mut old = checksums(old);
-                let merged = checksums(new).map(|checksum| match (checksum, old.next()) {
-                    (UNCHANGED, Some(old)) if old != ABSENT => old,
+                let merged = checksums(new).map(|checksum| match old.next() {
+                    Some(old) if is_unchanged(checksum) && old != ABSENT => {
+                        old | (checksum & OR_NULL)
+                    }
                     _ => checksum,
                 });
                 merged.flat_map(u32::to_le_bytes).collect()
@@ -272,7 +275,9 @@ fn compare(row: &TableRow, stamp: &Stamp, state: &State, rules: &Rules) -> Verdi
     if let State::Row(record) = state {
         let mut record = checksums(record);
         for (place, expected) in checksums(&row.checksums).enumerate() {
-            match record.next().unwrap_or(ABSENT) {
+            let found = record.next().unwrap_or(ABSENT);
+            match found & !OR_NULL {
+                _ if expected == NULL && found & OR_NULL != 0 => {}
                 found if found == expected || expected == ABSENT => {}
                 // The column was added after the event.
                 ABSENT if expected == NULL => {}

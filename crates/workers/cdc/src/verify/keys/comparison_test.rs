@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::{Comparison, Content, Entry, Rules, Stamp, Verdict};
-use crate::verify::events::{ABSENT, Deletes, NULL, UNCHANGED};
+use crate::verify::events::{ABSENT, Deletes, NULL, OR_NULL, UNCHANGED};
 
 const PARTITIONS: u32 = 3;
 
@@ -182,6 +182,26 @@ proptest! {
             prop_assert!(is_right, "{key}: {verdict:?}");
         }
     }
+}
+
+#[test]
+fn ambiguous_null_equals_null_and_the_previous_value() {
+    let mut model = model(&[Step::Write(0), Step::Touch(0), Step::Touch(0)]);
+    for record in &mut model.records[1..] {
+        record.2.as_mut().unwrap()[1] = UNCHANGED | OR_NULL;
+    }
+    let [small, large] = model.table[&0];
+    let verdict = |model: &Model, value| {
+        let table = BTreeMap::from([(0, [small, value])]);
+        model.verdicts(&table, &model.rules()).remove(&0).unwrap()
+    };
+    assert_eq!(verdict(&model, large), Verdict::Equal);
+    assert_eq!(verdict(&model, NULL), Verdict::Equal);
+    assert!(matches!(verdict(&model, 99), Verdict::Different { .. }));
+
+    model.records.remove(0);
+    assert_eq!(verdict(&model, large), Verdict::LacksValues(vec![1]));
+    assert_eq!(verdict(&model, NULL), Verdict::Equal);
 }
 
 #[test]
