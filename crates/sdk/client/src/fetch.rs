@@ -138,9 +138,10 @@ async fn look(
     };
     let Some(replica) = options.replica else {
         let timeout = core.config.attempt_timeout;
-        return core
+        let (fetched, _) = core
             .send_with_retries(core.deadline(), timeout, Repeat::ReadOnly, send)
-            .await;
+            .await?;
+        return Ok(fetched);
     };
     let deadline = core.deadline();
     let address = core.metadata.node_address(replica, deadline).await?;

@@ -345,8 +345,10 @@ async fn apply_in_parts(
         async move { client.apply_manifest_in_parts(parts).await }
     };
     let timeout = core.config.attempt_timeout;
-    core.send_with_retries(deadline, timeout, Repeat::IfDefinite, send)
-        .await
+    let (response, _) = core
+        .send_with_retries(deadline, timeout, Repeat::IfDefinite, send)
+        .await?;
+    Ok(response)
 }
 
 fn write_manifest(manifest: &Manifest, quotas: Option<&[Quota]>) -> v1::Manifest {

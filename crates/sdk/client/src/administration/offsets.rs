@@ -8,6 +8,7 @@ use flotilla_types::{Offset, PartitionIndex, TopicName};
 
 use super::Admin;
 use crate::ClientError;
+use crate::core::Repeat;
 
 /// How long a node may take. It waits 5 seconds for partitions without a leader.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -94,7 +95,10 @@ impl Admin {
         mut request: v1::ListOffsetsRequest,
     ) -> Result<Vec<v1::PartitionOffset>, ClientError> {
         request.isolation = self.core.isolation.into();
-        let response = self.core.read_slow(RESPONSE_TIMEOUT, request).await?;
+        let response = self
+            .core
+            .call_slow(RESPONSE_TIMEOUT, Repeat::ReadOnly, request)
+            .await?;
         Ok(response.offsets)
     }
 }

@@ -8,6 +8,7 @@ use flotilla_types::{ErrorCode, Principal, PrincipalKind, WorkName};
 
 use super::Admin;
 use crate::ClientError;
+use crate::core::Repeat;
 
 /// The owner of a subscription or a connector, with whose rights the work is done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,7 +125,10 @@ impl Admin {
             create_key: change.create_key,
             delete_key: change.delete_key,
         };
-        let response = self.core.read_if_supported(request).await?;
+        let response = self
+            .core
+            .call_if_supported(Repeat::ReadOnly, request)
+            .await?;
         Ok(response.map(|response| AccessPreview {
             stops: response.stops.into_iter().map(StoppedWork::read).collect(),
             warnings: response.warnings,
@@ -138,11 +142,15 @@ impl Admin {
             scopes: owner.scopes,
             claims: owner.claims.into_iter().collect(),
         };
-        let response = self.core.call_if_supported(request).await?.ok_or_else(|| {
-            let message =
-                "the node runs an earlier release, which cannot change owners: upgrade it";
-            ApiError::new(ErrorCode::InvalidArgument, message)
-        })?;
+        let response = self
+            .core
+            .call_if_supported(Repeat::Always, request)
+            .await?
+            .ok_or_else(|| {
+                let message =
+                    "the node runs an earlier release, which cannot change owners: upgrade it";
+                ApiError::new(ErrorCode::InvalidArgument, message)
+            })?;
         let owner = response
             .owner
             .ok_or_else(|| ClientError::missing("the owner"))?;

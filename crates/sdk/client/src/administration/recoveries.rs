@@ -5,6 +5,7 @@ use flotilla_types::{GroupId, NodeId, Offset, PartitionIndex, Timestamp, TopicId
 
 use super::Admin;
 use crate::ClientError;
+use crate::core::Repeat;
 
 /// One recovery: `flotilla recover` has made the surviving nodes a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,7 +97,7 @@ impl Admin {
         // A cluster with nodes of an earlier release was never recovered.
         let response = self
             .core
-            .read_if_supported(request)
+            .call_if_supported(Repeat::ReadOnly, request)
             .await?
             .unwrap_or_default();
         let recoveries = response.recoveries.into_iter().map(read_recovery);

@@ -11,6 +11,7 @@ use futures::future::BoxFuture;
 
 use super::cluster::read_nodes;
 use super::{Admin, ClusterDescription, PartitionDescription, ReplicaDescription, Scope};
+use crate::core::Repeat;
 use crate::{ClientError, PartitionName};
 
 /// The leader itself waits for the node with the bad network, the longer the slower that is.
@@ -113,7 +114,11 @@ impl Admin {
         Box::pin(async move {
             let visible_only = scope == Scope::Visible;
             let request = v1::DescribeReplicationRequest { visible_only };
-            let Some(response) = self.core.read_if_supported(request).await? else {
+            let Some(response) = self
+                .core
+                .call_if_supported(Repeat::ReadOnly, request)
+                .await?
+            else {
                 return Ok(Replication::by_entries(cluster));
             };
             let response = self

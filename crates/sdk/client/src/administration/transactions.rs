@@ -118,7 +118,7 @@ impl Admin {
         // A cluster with a node of an earlier release has no transactions.
         let response = self
             .core
-            .read_if_supported(request)
+            .call_if_supported(Repeat::ReadOnly, request)
             .await?
             .unwrap_or_default();
         Ok(response

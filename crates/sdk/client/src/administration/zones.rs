@@ -8,6 +8,7 @@ use flotilla_types::{NodeId, PartitionIndex, TopicName};
 
 use super::cluster::read_nodes;
 use super::{Admin, MoveSubject};
+use crate::core::Repeat;
 use crate::{ClientError, PartitionName};
 
 /// The weak points of the placement of replicas.
@@ -50,7 +51,11 @@ impl Admin {
     /// `None` if the node that responded runs an earlier release.
     pub async fn list_placement_risks(&self) -> Result<Option<PlacementRisks>, ClientError> {
         let request = v1::ListPlacementRisksRequest {};
-        let Some(response) = self.core.read_if_supported(request).await? else {
+        let Some(response) = self
+            .core
+            .call_if_supported(Repeat::ReadOnly, request)
+            .await?
+        else {
             return Ok(None);
         };
         let groups = response.risks.into_iter().map(read_risk);

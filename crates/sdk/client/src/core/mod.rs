@@ -10,7 +10,7 @@ use std::time::Duration;
 use flotilla_protocol::v1::IsolationLevel;
 use flotilla_protocol::{ApiError, Rpc, WireMessage};
 use flotilla_types::ErrorCode;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, TryFutureExt};
 use tokio::time::{self, Instant};
 use tonic::{Response, Status};
 
@@ -173,36 +173,33 @@ impl Core {
         ResponseFuture::new(self.call_encoded(deadline, Duration::ZERO, repeat, call.into_call()))
     }
 
-    /// Like [`call`](Self::call) with [`Repeat::Always`]. Each node gets at least this time to respond.
+    /// Like [`call_until`](Self::call_until), for a response that can contain errors. Also returns whether an earlier attempt may
+    /// have been applied.
+    pub(crate) async fn call_with_doubt<'a, C: IntoCall<'a>>(
+        &'a self,
+        deadline: Instant,
+        repeat: Repeat,
+        call: C,
+    ) -> Result<(C::Response, bool), ClientError> {
+        let sent = self.send_encoded(deadline, Duration::ZERO, repeat, call.into_call());
+        let (encoded, may_be_applied) = sent.await?;
+        let response = call::decode::<_, ClientError>(encoded.unwrap_or_default())?;
+        Ok((response, may_be_applied))
+    }
+
+    /// Like [`call`](Self::call). Each node gets at least this time to respond.
     pub(crate) fn call_slow<'a, C: IntoCall<'a>>(
         &'a self,
         response_timeout: Duration,
+        repeat: Repeat,
         call: C,
     ) -> ResponseFuture<'a, C::Response, ClientError> {
         let call = call.into_call();
-        ResponseFuture::new(self.call_encoded(
-            self.deadline(),
-            response_timeout,
-            Repeat::Always,
-            call,
-        ))
+        ResponseFuture::new(self.call_encoded(self.deadline(), response_timeout, repeat, call))
     }
 
-    /// Like [`call_slow`](Self::call_slow) with [`Repeat::ReadOnly`].
-    pub(crate) fn read_slow<'a, C: IntoCall<'a>>(
-        &'a self,
-        response_timeout: Duration,
-        call: C,
-    ) -> ResponseFuture<'a, C::Response, ClientError> {
-        ResponseFuture::new(self.call_encoded(
-            self.deadline(),
-            response_timeout,
-            Repeat::ReadOnly,
-            call.into_call(),
-        ))
-    }
-
-    /// Like [`call_slow`](Self::call_slow), for a call that the node may hold for `wait`. That does not count for the deadline.
+    /// Like [`call_slow`](Self::call_slow) with [`Repeat::Always`], for a call that the node may hold for `wait`. That does not
+    /// count for the deadline.
     pub(crate) fn call_waiting<'a, C: IntoCall<'a>>(
         &'a self,
         wait: Duration,
@@ -218,29 +215,17 @@ impl Core {
         ))
     }
 
-    /// Like [`call`](Self::call) with [`Repeat::Always`]. `None` if the node runs a release that does not have the call.
+    /// Like [`call`](Self::call). `None` if the node runs a release that does not have the call.
     pub(crate) async fn call_if_supported<R>(
         &self,
+        repeat: Repeat,
         request: R,
     ) -> Result<Option<R::Response>, ClientError>
     where
         R: Rpc<Response: WireMessage> + WireMessage,
     {
         let call = request.into_call().optional();
-        let response = self.call_encoded(self.deadline(), Duration::ZERO, Repeat::Always, call);
-        response.await?.map(call::decode).transpose()
-    }
-
-    /// Like [`call_if_supported`](Self::call_if_supported) with [`Repeat::ReadOnly`].
-    pub(crate) async fn read_if_supported<R>(
-        &self,
-        request: R,
-    ) -> Result<Option<R::Response>, ClientError>
-    where
-        R: Rpc<Response: WireMessage> + WireMessage,
-    {
-        let call = request.into_call().optional();
-        let response = self.call_encoded(self.deadline(), Duration::ZERO, Repeat::ReadOnly, call);
+        let response = self.call_encoded(self.deadline(), Duration::ZERO, repeat, call);
         response.await?.map(call::decode).transpose()
     }
 
@@ -276,6 +261,17 @@ impl Core {
         repeat: Repeat,
         call: EncodedCall<'a>,
     ) -> BoxFuture<'a, Result<Encoded, ClientError>> {
+        let sent = self.send_encoded(deadline, response_timeout, repeat, call);
+        Box::pin(sent.map_ok(|(encoded, _)| encoded))
+    }
+
+    fn send_encoded<'a>(
+        &'a self,
+        deadline: Instant,
+        response_timeout: Duration,
+        repeat: Repeat,
+        call: EncodedCall<'a>,
+    ) -> BoxFuture<'a, Result<(Encoded, bool), ClientError>> {
         let response_timeout = response_timeout.max(self.config.attempt_timeout);
         let send = move |channel, timeout| call.send(channel, timeout);
         Box::pin(self.send_with_retries(deadline, response_timeout, repeat, send))
@@ -295,14 +291,15 @@ impl Core {
         })
     }
 
-    /// Tries the nodes in turn. It is compiled again for each `send`, so only streaming calls use it directly.
+    /// Tries the nodes in turn. Returns the response, and whether an earlier attempt may have been applied. It is compiled again for
+    /// each `send`, so only streaming calls use it directly.
     pub(crate) async fn send_with_retries<T, F, Fut>(
         &self,
         deadline: Instant,
         mut response_timeout: Duration,
         repeat: Repeat,
         send: F,
-    ) -> Result<T, ClientError>
+    ) -> Result<(T, bool), ClientError>
     where
         F: Fn(NodeChannel, Duration) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
@@ -334,7 +331,7 @@ impl Core {
                     Ok(response) => {
                         self.metadata.keep_fresh();
                         let best = copies::best_response(self, address, response, &send);
-                        return Ok(copies::accept(Box::pin(best).await?));
+                        return Ok((copies::accept(Box::pin(best).await?), may_be_applied));
                     }
                     Err(error) => error,
                 };

@@ -43,7 +43,7 @@ pub(crate) fn commit<'a>(
     deadline: Instant,
 ) -> BoxFuture<'a, Result<CommitOutcomes, ClientError>> {
     Box::pin(async move {
-        let mut outcomes = Vec::with_capacity(commits.len());
+        let mut outcomes: CommitOutcomes = Vec::with_capacity(commits.len());
         for part in commits.chunks(OFFSET_COMMITS_PER_REQUEST_MAX) {
             let request = v1::CommitOffsetsRequest {
                 group_id: group.to_string(),
@@ -51,11 +51,24 @@ pub(crate) fn commit<'a>(
                 offsets: part.to_vec(),
                 sequence: NEXT_SEQUENCE.fetch_add(1, Ordering::Relaxed),
             };
-            let response = core.call_until(deadline, Repeat::Always, request).await?;
+            let (response, may_be_applied) = match core
+                .call_with_doubt(deadline, Repeat::Always, request)
+                .await
+            {
+                Ok(sent) => sent,
+                Err(error) if outcomes.is_empty() => return Err(error),
+                // The earlier parts are applied. The later ones are not sent.
+                Err(error) => {
+                    outcomes.resize(commits.len(), Err(error));
+                    break;
+                }
+            };
             if response.outcomes.len() != part.len() {
                 return Err(ClientError::missing("an outcome of each offset"));
             }
-            outcomes.extend(response.outcomes.into_iter().map(read_outcome));
+            for outcome in response.outcomes {
+                outcomes.push(read_outcome(outcome, may_be_applied));
+            }
         }
         Ok(outcomes)
     })
@@ -95,9 +108,10 @@ impl CommittedOffset {
     }
 }
 
-fn read_outcome(outcome: v1::OffsetCommitOutcome) -> Result<(), ClientError> {
+/// `may_be_applied` covers the earlier attempts.
+fn read_outcome(outcome: v1::OffsetCommitOutcome, may_be_applied: bool) -> Result<(), ClientError> {
     match outcome.error {
-        Some(error) => Err(ApiError::from(error).into()),
+        Some(error) => Err(ClientError::of_last_attempt(error.into(), may_be_applied)),
         None => Ok(()),
     }
 }

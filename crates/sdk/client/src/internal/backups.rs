@@ -17,7 +17,7 @@ use tonic::{Code, Status};
 
 use crate::ClientError;
 use crate::administration::Admin;
-use crate::core::{Call, Core};
+use crate::core::{Call, Core, Repeat};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -40,7 +40,9 @@ impl Backups {
         R: Rpc<Response: WireMessage> + WireMessage,
     {
         let call = Call::new(request).map_error(explain);
-        self.core.call_slow(RESPONSE_TIMEOUT, call).await
+        self.core
+            .call_slow(RESPONSE_TIMEOUT, Repeat::Always, call)
+            .await
     }
 }
 

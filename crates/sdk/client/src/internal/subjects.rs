@@ -79,6 +79,9 @@ pub async fn describe_if_supported(
     let request = DescribeSubjectRequest {
         subject: Some(subject.to_string()),
     };
-    let response = client.core.read_if_supported(request).await?;
+    let response = client
+        .core
+        .call_if_supported(Repeat::ReadOnly, request)
+        .await?;
     Ok(response.and_then(|response| response.subject))
 }

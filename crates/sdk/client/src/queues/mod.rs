@@ -15,7 +15,7 @@ use tokio::time::Instant;
 pub use self::description::{QueueDescription, QueueLease, QueueWorker};
 pub use self::message::{LeasedMessage, Received};
 pub use self::settlement::{Settlement, SettlementOutcome};
-use crate::core::{Call, Core};
+use crate::core::{Call, Core, Repeat};
 use crate::{ClientError, deadline};
 
 /// How long a node may take apart from waiting for messages. It waits for a queue that moves to another node.
@@ -91,7 +91,10 @@ impl Queue {
             queue: self.name.to_string(),
             settlements: settlements.iter().map(Settlement::to_message).collect(),
         };
-        let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await;
+        let response = self
+            .core
+            .call_slow(RESPONSE_TIMEOUT, Repeat::Always, request)
+            .await;
         let response = response.map_err(|error| self.explain(error))?;
         Ok(response.outcomes().map(SettlementOutcome::read).collect())
     }
@@ -101,7 +104,10 @@ impl Queue {
         let request = v1::DescribeQueueRequest {
             queue: self.name.to_string(),
         };
-        let response = self.core.read_slow(RESPONSE_TIMEOUT, request).await?;
+        let response = self
+            .core
+            .call_slow(RESPONSE_TIMEOUT, Repeat::ReadOnly, request)
+            .await?;
         Ok(QueueDescription::read(response))
     }
 

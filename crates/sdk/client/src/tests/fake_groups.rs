@@ -28,6 +28,8 @@ pub(crate) struct FakeGroup {
     pub(crate) failing: Option<ErrorCode>,
     /// Calls that have failed like this.
     pub(crate) failed: u64,
+    /// Only the next commit fails with this.
+    pub(crate) commit_failure: Option<ErrorCode>,
     joined: u64,
     /// What the tests call the members, by the ids that these have chosen.
     names: BTreeMap<String, String>,
@@ -248,6 +250,9 @@ impl ConsumerGroups for FakeNode {
         let mut request = request.into_inner();
         request.member_id = self.shared.state().group.name_of(&request.member_id);
         self.with_group(&request.group_id, |group| {
+            if let Some(code) = group.commit_failure.take() {
+                return Err(ApiError::new(code, "the commit fails once"));
+            }
             if request.member_id.is_empty() && !group.members.is_empty() {
                 return Err(ApiError::new(ErrorCode::GroupNotEmpty, "it has members"));
             }

@@ -322,6 +322,20 @@ async fn refusal_after_an_unknown_result_is_not_definite() {
 }
 
 #[tokio::test]
+async fn refusal_of_a_partition_after_an_unknown_result_is_not_definite() {
+    let cluster = filled(1, 1, 3).await;
+    let mut consumer = first_member(&cluster, rarely_committing(), &[(0, 1)]).await;
+    poll_some(&mut consumer, 3).await;
+    cluster.change(|state| {
+        state.group.members.get_mut("m1").unwrap().partitions = vec![(0, 2)];
+        state.group.commit_failure = Some(ErrorCode::ResultUnknown);
+    });
+    let error = consumer.commit().await.unwrap_err();
+    assert_eq!(error.code(), ErrorCode::StaleGeneration);
+    assert!(!error.is_definite());
+}
+
+#[tokio::test]
 async fn member_gives_up_its_partitions_while_the_coordinator_is_unreachable() {
     for is_silent in [false, true] {
         let cluster = filled(3, 1, 3).await;

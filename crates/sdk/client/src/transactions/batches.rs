@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use futures::future::try_join_all;
 
 use super::RESPONSE_TIMEOUT;
-use crate::core::{Call, Core};
+use crate::core::{Call, Core, Repeat};
 use crate::{ClientError, PartitionName, ProducerRecord, Publication};
 
 /// Above this size, the records of all partitions are sent, in bytes.
@@ -111,6 +111,7 @@ async fn send(core: &Core, id: &str, name: PartitionName, batch: Bytes) -> Resul
         payload: Some(Payload::Batch(batch.clone())),
         ..v1::ProduceRequest::default()
     });
-    core.call_slow(RESPONSE_TIMEOUT, call).await?;
+    core.call_slow(RESPONSE_TIMEOUT, Repeat::Always, call)
+        .await?;
     Ok(())
 }

@@ -5,7 +5,7 @@ use flotilla_types::{Offset, PartitionIndex};
 use futures::future::BoxFuture;
 
 use super::RESPONSE_TIMEOUT;
-use crate::core::{Call, Core};
+use crate::core::{Call, Core, Repeat};
 use crate::{ClientError, GroupOffsets, ProducerRecord, Publication, Published};
 
 /// The content of [`Client::commit`](crate::Client::commit).
@@ -72,7 +72,9 @@ pub(crate) fn commit(
         let call = Call::new(&request);
         // The call has its own copy of the payloads.
         drop(request);
-        let response = core.call_slow(RESPONSE_TIMEOUT, call).await?;
+        let response = core
+            .call_slow(RESPONSE_TIMEOUT, Repeat::Always, call)
+            .await?;
         let records = response.records.iter().map(|record| Published {
             partition: PartitionIndex::new(record.partition),
             offset: Offset::new(record.offset),

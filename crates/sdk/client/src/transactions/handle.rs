@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 
 use super::RESPONSE_TIMEOUT;
 use super::batches::Batches;
-use crate::core::Core;
+use crate::core::{Core, Repeat};
 use crate::publish::choose_partition;
 use crate::{ClientError, GroupOffsets, PartitionName, ProducerRecord, Publication};
 
@@ -139,7 +139,9 @@ impl Transactions {
             producer: Some(producer),
             offsets: Some(offsets),
         };
-        self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+        self.core
+            .call_slow(RESPONSE_TIMEOUT, Repeat::Always, request)
+            .await?;
         self.phase = Phase::Open(producer);
         Ok(())
     }
@@ -213,7 +215,10 @@ impl Transactions {
                 transactional_id: self.id.clone(),
                 timeout_ms: timeout_ms.max(1),
             };
-            let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+            let response = self
+                .core
+                .call_slow(RESPONSE_TIMEOUT, Repeat::Always, request)
+                .await?;
             let producer = response.producer;
             producer.ok_or_else(|| ClientError::missing("a producer"))
         })
@@ -231,7 +236,10 @@ impl Transactions {
                 producer: Some(producer),
                 commits,
             };
-            let response = self.core.call_slow(RESPONSE_TIMEOUT, request).await?;
+            let response = self
+                .core
+                .call_slow(RESPONSE_TIMEOUT, Repeat::Always, request)
+                .await?;
             let next = response.producer;
             next.ok_or_else(|| ClientError::missing("a producer"))
         })

@@ -7,6 +7,7 @@ use flotilla_types::{NodeId, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::Admin;
 use crate::ClientError;
+use crate::core::Repeat;
 
 /// The state of the archive. A caller that may not describe the cluster gets only `state`, the last point and `partitions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -112,7 +113,10 @@ impl Admin {
     ) -> Result<ArchiveDescription, ClientError> {
         let topic = topic.map(ToString::to_string);
         let request = v1::DescribeArchiveRequest { topic };
-        let response = self.core.read_if_supported(request).await?;
+        let response = self
+            .core
+            .call_if_supported(Repeat::ReadOnly, request)
+            .await?;
         Ok(read_archive(response.unwrap_or_else(|| {
             v1::DescribeArchiveResponse {
                 state: v1::ArchiveState::Off.into(),
