@@ -259,6 +259,31 @@ async fn import_keeps_ids_can_be_repeated_and_writes_nothing_after_a_conflict() 
     target.ends("subject show a", 4).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn import_over_a_permanently_deleted_id_names_what_it_lacks_and_imports_the_rest() {
+    let (source, target) = tokio::join!(Shell::start(), Shell::start());
+    source.register_orders().await;
+    source.register("colours", r#""string""#).await;
+    target.register("old", r#""int""#).await;
+    target.ends("subject delete old --version 1", 0).await;
+    target
+        .ends("subject delete old --version 1 --permanent", 0)
+        .await;
+    let import = format!(
+        "schema import http://{}",
+        source.cluster.nodes()[0].registry_address()
+    );
+
+    let first = target.json(&import, 6).await;
+    assert_eq!(first["versions_added"], 1);
+    assert_eq!(first["conflicts"].as_array().unwrap().len(), 3);
+    assert_eq!(target.json("subject show colours", 0).await["id"], 4);
+    target.ends("subject show --id 1", 4).await;
+    let second = target.ends(&import, 6).await.stderr;
+    assert_has(&second, "the id 1 has or had another schema");
+    assert_has(&second, "the import lacks 3 versions");
+}
+
 /// A registry with features that Flotilla does not have, for the login `ann:secret`.
 struct ForeignRegistry;
 

@@ -61,7 +61,7 @@ pub(crate) async fn run(
     };
     let mut catalog = downloaded?;
     let order = order::importable(&mut catalog).await;
-    let plan = plan::plan(&catalog, &order, &client, &mut progress).await?;
+    let mut plan = plan::plan(&catalog, &order, &client, &mut progress).await?;
 
     let is_complete = catalog.unsupported.is_empty();
     let (outcome, exit) = if !plan.conflicts.is_empty() {
@@ -72,20 +72,15 @@ pub(crate) async fn run(
         let outcome = if args.dry_run {
             ImportOutcome::DryRun
         } else {
+            upload::upload(&mut plan, &catalog, &client, &mut progress).await?;
             ImportOutcome::Imported
         };
-        (
-            outcome,
-            if is_complete {
-                Exit::Done
-            } else {
-                Exit::Partial
-            },
-        )
+        if is_complete && plan.conflicts.is_empty() {
+            (outcome, Exit::Done)
+        } else {
+            (outcome, Exit::Partial)
+        }
     };
-    if outcome == ImportOutcome::Imported {
-        upload::upload(&plan, &catalog, &client, &mut progress).await?;
-    }
     output.clear_progress();
     match global.output {
         OutputFormat::Table => print_summary(outcome, &plan, &catalog, output)?,
@@ -133,6 +128,12 @@ fn print_summary(
         counted(catalog.subjects.len(), "subject"),
         plan.present
     ))?;
+    if !plan.conflicts.is_empty() {
+        let versions = counted(plan.conflicts.len(), "version");
+        output.note(format_args!(
+            "error: the import lacks {versions}, because of conflicts with this cluster"
+        ));
+    }
     if !plan.deletions.is_empty() {
         let versions = counted(plan.deletions.len(), "version");
         output.line(format_args!(
