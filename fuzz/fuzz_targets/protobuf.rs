@@ -41,11 +41,14 @@ fn check(text: &str, payload: &[u8]) {
     let Ok(schema) = Schema::parse(text, &[]) else {
         return;
     };
-    for text in [schema.canonical_text(), schema.serialized_text()] {
-        let again = Schema::parse(&text, &[]).expect("a schema parses its own text");
-        assert_eq!(again.canonical_text(), schema.canonical_text());
-        assert_eq!(again.incompatibilities(&schema), []);
-    }
+    let stored =
+        Schema::parse(&schema.canonical_text(), &[]).expect("a schema parses its own text");
+    assert_eq!(stored.canonical_text(), schema.canonical_text());
+    assert_eq!(stored.incompatibilities(&schema), []);
+    // A descriptor lacks undefined options and the form of maps, so its text can differ.
+    let described =
+        Schema::parse(&schema.serialized_text(), &[]).expect("a schema parses its own descriptor");
+    assert_eq!(described.incompatibilities(&schema), []);
     if let Ok(json) = schema.to_json(payload, JSON_BYTES_MAX) {
         serde_json::from_str::<serde::de::IgnoredAny>(&json).expect("the output is JSON");
     }

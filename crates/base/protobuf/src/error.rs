@@ -64,6 +64,10 @@ pub enum DecodeError {
     MalformedIndexes,
     #[error("the schema has no message with the indexes {indexes:?}")]
     UnknownMessage { indexes: Vec<usize> },
+    #[error(
+        "the record can be a {first} or a {second}, because serializers disagree on the index of a message that is nested after a map or group; declare the message before them, or at the top level"
+    )]
+    AmbiguousMessage { first: String, second: String },
     #[error("the message {message} is malformed: {error}")]
     Malformed { message: String, error: WireError },
     #[error(
@@ -110,6 +114,10 @@ pub enum EncodeError {
     NoMessage,
     #[error("the schema declares no message with the name {name:?}")]
     UnknownMessage { name: String },
+    #[error(
+        "readers can take a {name} for a {other}, because they disagree on the index of a message that is nested after a map or group; declare the message before them, or at the top level"
+    )]
+    AmbiguousMessage { name: String, other: String },
     #[error("{path}: the message {message} has no such field; remove it, or add it to the schema")]
     UnknownField { path: String, message: String },
     #[error("{path} is given twice")]

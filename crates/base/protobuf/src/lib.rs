@@ -5,6 +5,7 @@
 mod compatibility;
 mod compile;
 mod error;
+mod full_name;
 pub mod limits;
 mod payload;
 mod print;

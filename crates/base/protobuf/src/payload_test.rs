@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use proptest::prelude::*;
 
 use crate::limits::PROTOBUF_PAYLOAD_DEPTH_MAX;
+use crate::payload::indexes::encode;
 use crate::wire::{Raw, WireType, write_field};
 use crate::{DecodeError, Schema, split_indexes};
 
@@ -79,6 +80,68 @@ fn indexes_select_the_message() {
     assert_eq!(json(&body), r#"{"done":true}"#);
     assert_eq!(json(b"\x04\x00\x02"), r#"{"done":false}"#);
     assert_eq!(json(b"\x04\x00\x00"), r#"{"price":0.0}"#);
+}
+
+const AFTER_MAP: &str = "syntax = 'proto3'; message M { map<string, bool> tags = 1;
+    message A { int32 a = 1; int32 size = 2; } message B { string b = 1; message C { bool c = 1; } } }";
+
+#[test]
+fn indexes_with_two_meanings_never_select_the_wrong_message() {
+    let schema = Schema::parse(AFTER_MAP, &[]).unwrap();
+    let decode =
+        |indexes: &[usize], payload: &[u8]| schema.message_to_json(&encode(indexes), payload, 99);
+    // Java counts A and B as 0 and 1, the others as 1 and 2.
+    for index in [0, 1] {
+        assert_eq!(
+            decode(&[0, index], b"\x08\x01").unwrap(),
+            r#"{"a":1,"size":0}"#
+        );
+        assert_eq!(
+            decode(&[0, index + 1], b"\x0a\x01x").unwrap(),
+            r#"{"b":"x"}"#
+        );
+        assert_eq!(decode(&[0, index + 1, 0], b"").unwrap(), r#"{"c":false}"#);
+    }
+    let ambiguous = DecodeError::AmbiguousMessage {
+        first: "M.A".to_owned(),
+        second: "M.B".to_owned(),
+    };
+    let validate = |payload: &[u8]| schema.validate_message(&encode(&[0, 1]), payload);
+    // Valid as both.
+    assert_eq!(decode(&[0, 1], b"\x10\x01").unwrap_err(), ambiguous);
+    assert_eq!(validate(b"\x10\x01"), Ok(()));
+    // An invalid A, which would be a B with an unknown field.
+    assert_eq!(decode(&[0, 1], b"\x12\x00").unwrap_err(), ambiguous);
+    assert_eq!(validate(b"\x12\x00"), Err(ambiguous));
+    // Valid as neither.
+    assert!(matches!(
+        validate(b"\x0d\0\0\0\0"),
+        Err(DecodeError::WireType { .. })
+    ));
+    let error = schema.from_json_as("M.A", b"{}").unwrap_err().to_string();
+    assert!(error.contains("take a M.A for a M.B"), "{error}");
+    assert_eq!(schema.from_json_as("M.B", b"{}").unwrap(), encode(&[0, 2]));
+}
+
+#[test]
+fn group_gives_later_indexes_two_meanings() {
+    let text = "message M { optional group G = 1 {} message A {} message B {} }";
+    let decoded = Schema::parse(text, &[])
+        .unwrap()
+        .to_json(&encode(&[0, 1]), 99);
+    assert!(matches!(decoded, Err(DecodeError::AmbiguousMessage { .. })));
+}
+
+#[test]
+fn explicit_entries_give_indexes_one_meaning() {
+    let descriptor = Schema::parse(AFTER_MAP, &[]).unwrap().serialized_text();
+    let stored = Schema::parse(&descriptor, &[]).unwrap().canonical_text();
+    let schema = Schema::parse(&stored, &[]).unwrap();
+    let body = schema.from_json_as("M.A", br#"{"size":1}"#).unwrap();
+    assert_eq!(body, b"\x04\x00\x02\x10\x01");
+    assert_eq!(schema.to_json(&body, 99).unwrap(), r#"{"a":0,"size":1}"#);
+    assert!(schema.validate(b"\x04\x00\x02\x0a\x01x").is_err());
+    assert_eq!(schema.to_json(b"\0", 99).unwrap(), r#"{"tags":{}}"#);
 }
 
 #[test]

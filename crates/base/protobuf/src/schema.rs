@@ -9,7 +9,7 @@ use crate::compatibility::{self, Incompatibility};
 use crate::compile::Compiled;
 use crate::error::{DecodeError, EncodeError, ParseError};
 use crate::payload::indexes::{self, split_indexes};
-use crate::payload::{from_json, to_json, validate};
+use crate::payload::{from_json, to_json};
 use crate::print::{Form, print};
 use crate::table::Table;
 
@@ -38,19 +38,20 @@ impl Schema {
             canonical = print(&compiled, Form::Canonical);
         }
         Ok(Self {
-            table: Table::new(&compiled.indexed_file()),
+            table: Table::new(&compiled.indexed_file(), &compiled.implicit_messages),
             canonical,
             normalized: print(&compiled, Form::Normalized),
             descriptor: compiled.serialize()?,
         })
     }
 
-    /// The text to store. It is the same for a file and for its descriptor, and has no comments.
+    /// The text to store. It has no comments. It is the same for a file and for its descriptor, unless the file
+    /// has options without a definition, or a map before a nested message.
     pub fn canonical_text(&self) -> String {
         self.canonical.clone()
     }
 
-    /// The canonical text with sorted imports, fields and enum values, and with fully qualified type names.
+    /// The canonical text with sorted imports, options, fields and enum values, and with fully qualified type names.
     pub fn normalized_text(&self) -> String {
         self.normalized.clone()
     }
@@ -78,7 +79,7 @@ impl Schema {
 
     /// Validates a message whose encoded indexes are elsewhere, such as in a header.
     pub fn validate_message(&self, indexes: &[u8], message: &[u8]) -> Result<(), DecodeError> {
-        validate(&self.table, indexes::find(&self.table, indexes)?, message)
+        indexes::validate_selected(&self.table, indexes, message)
     }
 
     /// Validates a body and writes it as JSON.
@@ -110,7 +111,7 @@ impl Schema {
         message: &[u8],
         json_bytes_max: usize,
     ) -> Result<(String, Vec<Range<usize>>), DecodeError> {
-        let id = indexes::find(&self.table, indexes)?;
+        let id = indexes::find(&self.table, indexes, message)?;
         to_json(&self.table, id, message, json_bytes_max)
     }
 
@@ -126,10 +127,7 @@ impl Schema {
 
     /// Encodes JSON as a body with a message of the file. Its name can lack the package.
     pub fn from_json_as(&self, message: &str, json: &[u8]) -> Result<Vec<u8>, EncodeError> {
-        let Some((id, mut body)) = indexes::find_by_name(&self.table, message) else {
-            let name = message.to_owned();
-            return Err(EncodeError::UnknownMessage { name });
-        };
+        let (id, mut body) = indexes::find_by_name(&self.table, message)?;
         body.extend(from_json(&self.table, id, json)?);
         Ok(body)
     }

@@ -3,6 +3,8 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use proptest::prelude::*;
+use prost::Message;
+use prost_types::FileDescriptorProto;
 
 use crate::limits::{PROTOBUF_SCHEMA_BYTES_MAX, PROTOBUF_SCHEMA_DEPTH_MAX};
 use crate::{ParseError, Schema};
@@ -66,6 +68,41 @@ extend Old {
 }
 "#;
 
+const UNDEFINED_OPTIONS: &str = r#"syntax = "proto3";
+package p;
+
+option (my.file) = { a: -1.5, b: ["x \" : y", C] [q.r/s.t] { u: {} } };
+
+message M {
+  option (my.message).part.(other) = "é";
+
+  int32 a = 1 [
+    deprecated = true,
+    (my.field) = -3
+  ];
+  map<string, M> b = 2 [(my.field) = "\xff"];
+
+  oneof o {
+    option (my.oneof) = true;
+
+    bool c = 3;
+  }
+}
+enum E {
+  option (my.enum) = 1e100;
+  A = 0 [(my.value) = 7];
+}
+
+service S {
+  option (my.service) = {};
+
+  rpc Get (M) returns (M) {
+    option (my.method) = FAST;
+    option (my.method) = SAFE;
+  };
+}
+"#;
+
 fn parse(text: &str) -> Schema {
     Schema::parse(text, &[]).unwrap()
 }
@@ -111,11 +148,114 @@ fn messages_keep_their_indexes_among_maps_and_groups() {
          extensions 5; extend M { optional group E = 5 {} } optional group F = 1 {} }",
     );
     let normalized = parse(&schema.normalized_text());
-    for (name, index) in [("M.A", 0), ("M.B", 1), ("M.D", 3), ("M.E", 4), ("M.F", 5)] {
-        for schema in [&schema, &normalized] {
-            assert_eq!(schema.from_json_as(name, b"{}").unwrap(), [4, 0, 2 * index]);
-        }
+    for schema in [&schema, &normalized] {
+        let encoded = STANDARD.decode(schema.serialized_text()).unwrap();
+        let file = FileDescriptorProto::decode(encoded.as_slice()).unwrap();
+        let nested = file.message_type[0].nested_type.iter();
+        let names: Vec<_> = nested.map(|message| message.name()).collect();
+        assert_eq!(names, ["A", "B", "CEntry", "D", "E", "F"]);
     }
+}
+
+#[test]
+fn descriptor_keeps_the_entry_of_a_map_before_a_nested_message() {
+    for (syntax, label) in [("proto3", ""), ("proto2", "optional ")] {
+        let short = parse(&format!(
+            "syntax = '{syntax}'; message M {{ map<string, A> tags = 1; message A {{}} }}"
+        ));
+        assert!(short.canonical_text().contains("map<string, A> tags"));
+        let explicit = parse(&short.serialized_text());
+        let text = explicit.canonical_text();
+        let words: Vec<_> = text.split_whitespace().collect();
+        let expected = format!(
+            "message M {{ repeated TagsEntry tags = 1; message TagsEntry {{ option map_entry = true; \
+             {label}string key = 1; {label}A value = 2; }} message A {{}} }}"
+        );
+        assert!(words.join(" ").ends_with(&expected), "{text}");
+        assert_eq!(parse(&text).canonical_text(), text);
+        assert_eq!(explicit.normalized_text(), short.normalized_text());
+        assert_eq!(explicit.incompatibilities(&short), []);
+    }
+}
+
+#[test]
+fn undefined_options_stay_in_the_text_only() {
+    let schema = parse(UNDEFINED_OPTIONS);
+    let text = schema.canonical_text();
+    let lines: Vec<_> = text.lines().map(str::trim_end).collect();
+    assert_eq!(lines, UNDEFINED_OPTIONS.lines().collect::<Vec<_>>());
+    let normalized = schema.normalized_text();
+    assert_eq!(normalized.matches("(my.").count(), 10);
+    assert_eq!(parse(&normalized).normalized_text(), normalized);
+    assert!(
+        !parse(&schema.serialized_text())
+            .canonical_text()
+            .contains("my.")
+    );
+    let text =
+        "import 'a.proto'; message N { optional p.M m = 1; extensions 2 to 3 [(range) = 1]; }";
+    Schema::parse(text, &[("a.proto", UNDEFINED_OPTIONS)]).unwrap();
+}
+
+#[test]
+fn defined_options_are_checked() {
+    assert!(error(&with_option(" = 1")).contains("(o)"));
+    let imported = "import 'confluent/meta.proto'; option (confluent.file_meta) = 1;";
+    assert!(error(imported).contains("file_meta"));
+    assert!(error("option java_pakage = 'a';").contains("java_pakage"));
+}
+
+#[test]
+fn options_can_be_infinite_or_not_a_number() {
+    let definitions = "import 'google/protobuf/descriptor.proto'; enum E { inf = 0; } message M { optional float f = 1; }
+        extend google.protobuf.FileOptions { optional double d = 5000; optional M m = 5001; optional E e = 5002; }";
+    for (written, printed) in [
+        ("inf", "inf"),
+        ("- inf", "-inf"),
+        ("nan", "nan"),
+        ("-nan", "nan"),
+        ("1e999", "inf"),
+    ] {
+        let options = format!(
+            "option (d) = {written}; option (m).f = {written}; option (u) = {written}; option (e) = inf;"
+        );
+        let schema = parse(&format!("{definitions} {options}"));
+        let text = schema.canonical_text();
+        for start in ["(d) =", "f:", "(u) ="] {
+            assert!(text.contains(&format!("{start} {printed}")), "{text}");
+        }
+        assert!(text.contains("(e) = inf;"), "{text}");
+    }
+}
+
+#[test]
+fn normalized_text_sorts_options_by_name() {
+    let schema = parse(
+        "option java_package = 'p'; option (h) = 2; option (h) = 1; option go_package = 'g';",
+    );
+    let expected = "option go_package = \"g\";\noption (h) = 2;\noption (h) = 1;\noption java_package = \"p\";\n";
+    assert!(schema.normalized_text().ends_with(expected));
+}
+
+#[test]
+fn unknown_import_stands_for_references_with_other_names() {
+    let text = "import 'dir/a.proto'; message M { optional A.Inner inner = 1; }";
+    let references = [
+        (
+            "a.proto",
+            "import 'b.proto'; message A { message Inner { optional B b = 1; } }",
+        ),
+        ("b.proto", "message B {}"),
+    ];
+    let schema = Schema::parse(text, &references).unwrap();
+    assert!(schema.canonical_text().contains("import \"dir/a.proto\";"));
+    assert_eq!(
+        schema.to_json(b"\0\x0a\x02\x0a\x00", 99).unwrap(),
+        r#"{"inner":{"b":{}}}"#
+    );
+    let missing = Schema::parse("import 'a.proto'; import 'c.proto';", &references);
+    let name = "c.proto".to_owned();
+    assert_eq!(missing.unwrap_err(), ParseError::UnknownImport { name });
 }
 
 #[test]
@@ -226,8 +366,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn damaged_schema_is_refused_or_stable(is_proto2: bool, index: prop::sample::Index, byte in 0..128_u8) {
-        let text = if is_proto2 { PROTO2 } else { PROTO3 };
+    fn damaged_schema_is_refused_or_stable(text in prop::sample::select(&[PROTO2, PROTO3, UNDEFINED_OPTIONS][..]), index: prop::sample::Index, byte in 0..128_u8) {
         let damage = |mut bytes: Vec<u8>| {
             *index.get_mut(&mut bytes) = byte;
             bytes

@@ -5,16 +5,21 @@
 mod built_in;
 mod declarations;
 mod imports;
+mod map_entries;
+mod options;
 mod scan;
 mod source;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
+use prost::Message;
 use prost_reflect::{DescriptorError, DescriptorPool, FileDescriptor};
+use prost_types::FileDescriptorProto;
 
-use self::declarations::{Declarations, check_limit};
+use self::declarations::{Declarations, Origin, check_limit};
 use self::imports::with_imports;
 pub(crate) use self::imports::{Import, ImportKind};
+use self::options::UndefinedOptions;
 use self::source::Source;
 use crate::error::{ParseError, Position};
 use crate::limits::{
@@ -32,24 +37,34 @@ pub(crate) struct Compiled {
     pub(crate) file: FileDescriptor,
     /// As they are written. `file` has other imports: see `Compiler::add`.
     pub(crate) imports: Vec<Import>,
+    /// `file` lacks them, and so does the serialized descriptor.
+    pub(crate) undefined_options: UndefinedOptions,
+    /// The full names of the messages that `map<…>` and groups declare in a text, also in the imports.
+    pub(crate) implicit_messages: HashSet<String>,
 }
 
 impl Compiled {
     pub(crate) fn new(text: &str, references: &[(&str, &str)]) -> Result<Self, ParseError> {
+        let mut declarations = Declarations::default();
+        let source = Source::read(text, &mut declarations)?;
         let mut compiler = Compiler {
             references,
             pool: built_in::base_pool(),
-            declarations: Declarations::default(),
+            declarations,
             exports: HashMap::from([(built_in::DESCRIPTOR.to_owned(), BTreeSet::new())]),
             open_files: Vec::new(),
             total_bytes: text.len(),
+            implicit_messages: HashSet::new(),
+            own_imports: &source.imports,
+            unmatched_references: None,
         };
-        let source = Source::read(text, &mut compiler.declarations)?;
-        compiler.add(OWN_NAME, &source)?;
+        let undefined_options = compiler.add(OWN_NAME, &source)?;
         let file = compiler.pool.get_file_by_name(OWN_NAME);
         Ok(Self {
             file: file.expect("the file has been added"),
+            implicit_messages: compiler.implicit_messages,
             imports: source.imports,
+            undefined_options,
         })
     }
 
@@ -80,12 +95,16 @@ struct Compiler<'a> {
     exports: HashMap<String, BTreeSet<String>>,
     open_files: Vec<String>,
     total_bytes: usize,
+    implicit_messages: HashSet<String>,
+    own_imports: &'a [Import],
+    /// The references that no file imports by name, as public imports. Only an unknown import needs them.
+    unmatched_references: Option<Vec<Import>>,
 }
 
 impl Compiler<'_> {
     /// The pool gets every visible file as a plain import. Its own search misses chains of public imports, and
     /// takes exponential time if they meet again.
-    fn add(&mut self, name: &str, source: &Source) -> Result<(), ParseError> {
+    fn add(&mut self, name: &str, source: &Source) -> Result<UndefinedOptions, ParseError> {
         let mut visible = BTreeSet::new();
         let mut exports = BTreeSet::new();
         self.open_files.push(name.to_owned());
@@ -100,20 +119,42 @@ impl Compiler<'_> {
         }
         self.open_files.pop();
         self.exports.insert(name.to_owned(), exports);
+        self.implicit_messages
+            .extend(source.implicit_messages.iter().cloned());
+        let (encoded, undefined) = self.prepare_options(source, &visible)?;
 
         let kind = ImportKind::Plain;
         let imports: Vec<_> = visible
             .into_iter()
             .map(|name| Import { kind, name })
             .collect();
-        let mut encoded = with_imports(&source.encoded, name, &imports)?;
+        let mut encoded = with_imports(&encoded, name, &imports)?;
         // Positions slow down the resolver, so they are only added to locate an error.
         let Err(error) = self.pool.decode_file_descriptor_proto(encoded.as_slice()) else {
-            return Ok(());
+            return Ok(undefined);
         };
         encoded.extend(&source.positions);
         let located = self.pool.decode_file_descriptor_proto(encoded.as_slice());
         Err(invalid(&located.err().unwrap_or(error)))
+    }
+
+    /// The encoded file without its undefined options, and these options.
+    fn prepare_options(
+        &self,
+        source: &Source,
+        visible: &BTreeSet<String>,
+    ) -> Result<(Vec<u8>, UndefinedOptions), ParseError> {
+        if source.origin == Origin::Descriptor {
+            return Ok((source.encoded.clone(), UndefinedOptions::new()));
+        }
+        let file = FileDescriptorProto::decode(source.encoded.as_slice());
+        let mut file = file.map_err(|_| ParseError::NotADescriptor)?;
+        let is_imported = |name: &str| {
+            let extension = self.pool.get_extension_by_name(name);
+            extension.is_some_and(|extension| visible.contains(extension.parent_file().name()))
+        };
+        let undefined = options::prepare(&mut file, &is_imported);
+        Ok((file.encode_to_vec(), undefined))
     }
 
     fn import(&mut self, name: &str) -> Result<(), ParseError> {
@@ -143,17 +184,71 @@ impl Compiler<'_> {
         } else if let Some(encoded) = built_in::descriptor(name) {
             Source::from_descriptor(encoded, &mut self.declarations)
         } else {
-            let name = name.to_owned();
-            return Err(ParseError::UnknownImport { name });
+            Ok(self.stand_in(name)?)
         };
         let added = source.and_then(|source| self.add(name, &source));
-        added.map_err(|error| match error {
-            ParseError::Reference { .. } => error,
-            _ => ParseError::Reference {
-                name: name.to_owned(),
-                error: Box::new(error),
-            },
-        })
+        added.map(drop).map_err(|error| in_reference(name, error))
+    }
+
+    /// Confluent's registry finds types in all references, whatever their names. So an unknown import stands for
+    /// the references that no file imports by name.
+    fn stand_in(&mut self, name: &str) -> Result<Source, ParseError> {
+        let unmatched = match &self.unmatched_references {
+            Some(unmatched) => unmatched,
+            None => {
+                let unmatched = self.find_unmatched_references()?;
+                self.unmatched_references.insert(unmatched)
+            }
+        };
+        let mut imports = unmatched.clone();
+        imports.retain(|import| !self.open_files.contains(&import.name));
+        if imports.is_empty() {
+            let name = name.to_owned();
+            return Err(ParseError::UnknownImport { name });
+        }
+        Ok(Source::of_imports(imports))
+    }
+
+    fn find_unmatched_references(&self) -> Result<Vec<Import>, ParseError> {
+        check_limit(
+            self.references.len(),
+            PROTOBUF_IMPORTS_MAX,
+            "imported files",
+        )?;
+        let bytes = self.references.iter().map(|(_, text)| text.len()).sum();
+        check_limit(
+            bytes,
+            PROTOBUF_IMPORTED_BYTES_MAX,
+            "bytes in its references",
+        )?;
+        let mut declarations = Declarations::default();
+        let mut imported: HashSet<_> = self
+            .own_imports
+            .iter()
+            .map(|import| import.name.clone())
+            .collect();
+        for (name, text) in self.references {
+            let source =
+                Source::read(text, &mut declarations).map_err(|error| in_reference(name, error))?;
+            imported.extend(source.imports.into_iter().map(|import| import.name));
+        }
+        let names = self.references.iter().map(|(name, _)| *name);
+        let unmatched = names.filter(|name| !imported.contains(*name));
+        let public = |name: &str| Import {
+            kind: ImportKind::Public,
+            name: name.to_owned(),
+        };
+        Ok(unmatched.map(public).collect())
+    }
+}
+
+fn in_reference(name: &str, error: ParseError) -> ParseError {
+    match error {
+        ParseError::Reference { .. } => error,
+        _ => ParseError::Reference {
+            name: name.to_owned(),
+            error: Box::new(error),
+        },
     }
 }
 

@@ -8,6 +8,7 @@ pub(super) fn prepare(text: &str) -> Result<String, ParseError> {
     let mut rest = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut prepared = String::with_capacity(rest.len());
     let mut shape = Shape::default();
+    let mut previous = [""; 2];
     while !rest.is_empty() {
         let comment = comment_length(rest);
         let (token, after) = rest.split_at(comment.unwrap_or_else(|| token_length(rest)));
@@ -16,7 +17,20 @@ pub(super) fn prepare(text: &str) -> Result<String, ParseError> {
             prepared.extend(token.chars().map(blank));
         } else {
             shape.add(token)?;
-            push_ascii(&mut prepared, token);
+            match (previous, token) {
+                // The parser takes no sign before these words in an option. It reads this number as infinity.
+                (["=", "-"], "inf") => prepared.push_str("1e999"),
+                (["=", "-"], "nan") => {
+                    if let Some(sign) = prepared.rfind('-') {
+                        prepared.replace_range(sign..=sign, " ");
+                    }
+                    prepared.push_str(token);
+                }
+                _ => push_ascii(&mut prepared, token),
+            }
+            if !token.trim().is_empty() {
+                previous = [previous[1], token];
+            }
         }
         rest = after;
     }

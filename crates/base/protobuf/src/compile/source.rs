@@ -8,7 +8,7 @@ use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 
 use super::declarations::{Declarations, Origin};
 use super::imports::Import;
-use super::scan;
+use super::{map_entries, scan};
 use crate::error::{ParseError, Position};
 use crate::limits::PROTOBUF_SCHEMA_BYTES_MAX;
 
@@ -21,6 +21,9 @@ pub(super) struct Source {
     pub(super) imports: Vec<Import>,
     /// The encoded `source_code_info` field, which gives an error its line.
     pub(super) positions: Vec<u8>,
+    pub(super) origin: Origin,
+    /// The full names of the messages that `map<…>` and groups declare.
+    pub(super) implicit_messages: Vec<String>,
 }
 
 impl Source {
@@ -62,7 +65,20 @@ impl Source {
             encoded,
             imports: Import::all_of(&file),
             positions: Vec::new(),
+            origin: Origin::Descriptor,
+            implicit_messages: Vec::new(),
         })
+    }
+
+    /// A file that has nothing but imports.
+    pub(super) fn of_imports(imports: Vec<Import>) -> Self {
+        Self {
+            encoded: Vec::new(),
+            imports,
+            positions: Vec::new(),
+            origin: Origin::Descriptor,
+            implicit_messages: Vec::new(),
+        }
     }
 
     fn from_text(text: &str, declarations: &mut Declarations) -> Result<Self, ParseError> {
@@ -80,10 +96,14 @@ impl Source {
         file.extension.iter_mut().for_each(shorten_default);
         file.message_type.iter_mut().for_each(adjust);
         declarations.check(&file, Origin::Text)?;
+        let package = file.package().to_owned();
+        let implicit_messages = map_entries::find_implicit(&package, &mut file.message_type);
         Ok(Self {
             encoded: file.encode_to_vec(),
             imports: Import::all_of(&file),
             positions: positions.encode_to_vec(),
+            origin: Origin::Text,
+            implicit_messages,
         })
     }
 }
@@ -104,7 +124,7 @@ fn position_of(text: &str, offset: usize) -> Position {
 }
 
 fn adjust(message: &mut DescriptorProto) {
-    mark_map_entry(message);
+    map_entries::mark_explicit(message);
     message.field.iter_mut().for_each(shorten_default);
     message.extension.iter_mut().for_each(shorten_default);
     message.nested_type.iter_mut().for_each(adjust);
@@ -117,24 +137,5 @@ fn shorten_default(field: &mut FieldDescriptorProto) {
         && let Ok(value) = field.default_value().parse::<f64>()
     {
         field.default_value = Some(format!("{value:?}").to_lowercase());
-    }
-}
-
-/// Confluent's serializer for Java writes a map as a message with `option map_entry = true`. The checks of
-/// declarations run before options are interpreted, and must know these messages.
-fn mark_map_entry(message: &mut DescriptorProto) {
-    if let Some(options) = &mut message.options {
-        let count = options.uninterpreted_option.len();
-        options.uninterpreted_option.retain(|option| {
-            let [name] = option.name.as_slice() else {
-                return true;
-            };
-            name.is_extension
-                || name.name_part != "map_entry"
-                || option.identifier_value() != "true"
-        });
-        if options.uninterpreted_option.len() < count {
-            options.map_entry = Some(true);
-        }
     }
 }

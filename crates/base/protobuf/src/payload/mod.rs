@@ -10,4 +10,3 @@ mod validate;
 
 pub(crate) use self::from_json::from_json;
 pub(crate) use self::to_json::to_json;
-pub(crate) use self::validate::validate;

@@ -2,12 +2,17 @@
 //!
 //! The text depends only on the descriptors. So a file that a person wrote and the descriptor that a serializer
 //! sends for it give the same text. Comments are lost.
+//!
+//! There are two exceptions: options without a definition, and maps before a nested message. See `Compiled`.
 
 mod member;
 mod names;
 mod options;
 mod page;
 mod scope;
+mod undefined;
+
+use std::collections::HashSet;
 
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, ExtensionDescriptor, Kind, MessageDescriptor,
@@ -19,8 +24,9 @@ use self::member::{Block, Field, Member};
 use self::names::Names;
 use self::options::{bracketed, literal, quoted};
 use self::page::Page;
-use self::scope::Scope;
+use self::scope::{Scope, explicit_entries};
 use crate::compile::{Compiled, ImportKind};
+use crate::full_name::join;
 
 const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
 
@@ -34,24 +40,27 @@ pub(crate) enum Form {
 
 pub(crate) fn print(compiled: &Compiled, form: Form) -> String {
     let mut printer = Printer {
+        compiled,
         page: Page::default(),
         names: Names::new(&compiled.file),
         form,
         syntax: compiled.file.syntax(),
     };
-    printer.file(compiled);
+    printer.file();
     printer.page.into_text()
 }
 
-struct Printer {
+struct Printer<'a> {
+    compiled: &'a Compiled,
     page: Page,
     names: Names,
     form: Form,
     syntax: Syntax,
 }
 
-impl Printer {
-    fn file(&mut self, compiled: &Compiled) {
+impl Printer<'_> {
+    fn file(&mut self) {
+        let compiled = self.compiled;
         let file = &compiled.file;
         let mut scope = Scope::of_file(file);
         self.page.line(match self.syntax {
@@ -75,7 +84,7 @@ impl Printer {
                 .line(&format!("{keyword} {};", quoted(&import.name)));
         }
         self.page.section();
-        self.option_statements(&scope.name, &file.options());
+        self.option_statements("", &scope.name, &file.options());
         self.page.section();
         let extensions = self.extend_blocks(file.extensions().collect());
         let (groups, extensions) = extensions
@@ -99,16 +108,26 @@ impl Printer {
 
     fn message(&mut self, header: &str, message: &MessageDescriptor) {
         let proto = message.descriptor_proto();
-        let mut scope = Scope::of_message(message);
+        let explicit_entries = match self.form {
+            Form::Canonical => explicit_entries(message, &self.compiled.implicit_messages),
+            // A serializer for Java that normalizes schemas counts no entries.
+            Form::Normalized => HashSet::new(),
+        };
+        let mut scope = Scope::of_message(message, &explicit_entries);
         self.page.open(header);
         let reserved = proto.reserved_range.iter();
         let reserved = reserved.map(|range| (range.start(), range.end() - 1));
         self.ranges("reserved", reserved.collect(), FIELD_NUMBER_MAX);
         self.reserved_names(&proto.reserved_name);
         self.page.section();
-        self.option_statements(&scope.name, &message.options());
+        self.option_statements(&scope.name, &scope.name, &message.options());
         self.page.section();
         let mut fields = Member::plain_fields(message);
+        for field in fields.iter_mut().flat_map(|member| &mut member.fields) {
+            field
+                .map_entry
+                .take_if(|entry| explicit_entries.contains(entry.full_name()));
+        }
         let mut oneofs = Member::oneofs(message);
         let mut extensions = self.extend_blocks(message.child_extensions().collect());
         self.normalize(&mut fields, Member::lowest_number);
@@ -166,7 +185,7 @@ impl Printer {
             match &member.block {
                 Some(Block::Oneof(oneof)) => {
                     self.page.open(&format!("oneof {}", oneof.name()));
-                    self.option_statements(&scope.name, &oneof.options());
+                    self.option_statements(oneof.full_name(), &scope.name, &oneof.options());
                     self.page.section();
                 }
                 Some(Block::Extend(extended)) => {
@@ -195,7 +214,8 @@ impl Printer {
             }
             Label::Optional => "",
         };
-        let mut assignments = options::assignments(&field.options, &self.names, &scope.name);
+        let full_name = join(&scope.name, proto.name());
+        let mut assignments = self.assignments(&full_name, &scope.name, &field.options);
         if proto.default_value.is_some() {
             assignments.push(format!(
                 "default = {}",
@@ -228,7 +248,8 @@ impl Printer {
         let reserved = reserved.map(|range| (range.start(), range.end()));
         self.ranges("reserved", reserved.collect(), i32::MAX);
         self.reserved_names(&proto.reserved_name);
-        self.option_statements(enumeration.full_name(), &enumeration.options());
+        let full_name = enumeration.full_name();
+        self.option_statements(full_name, full_name, &enumeration.options());
         let declared = proto.value.iter();
         let mut values: Vec<_> = declared
             .filter_map(|value| enumeration.get_value_by_name(value.name()))
@@ -238,7 +259,8 @@ impl Printer {
             self.normalize(others, |value| value.number());
         }
         for value in values {
-            let options = bracketed(&options::assignments(&value.options(), &self.names, scope));
+            let options =
+                bracketed(&self.assignments(&join(scope, value.name()), scope, &value.options()));
             self.page
                 .line(&format!("{} = {}{options};", value.name(), value.number()));
         }
@@ -248,7 +270,7 @@ impl Printer {
     fn service(&mut self, service: &ServiceDescriptor) {
         let scope = service.full_name();
         self.page.open(&format!("service {}", service.name()));
-        self.option_statements(scope, &service.options());
+        self.option_statements(scope, scope, &service.options());
         self.page.section();
         for method in service.methods() {
             let stream = |is_stream| if is_stream { "stream " } else { "" };
@@ -260,21 +282,38 @@ impl Printer {
                 stream(method.is_server_streaming()),
                 self.type_name(scope, method.output().full_name()),
             );
-            if options::assignments(&method.options(), &self.names, scope).is_empty() {
+            if self
+                .assignments(method.full_name(), scope, &method.options())
+                .is_empty()
+            {
                 self.page.line(&format!("{header};"));
             } else {
                 self.page.open(&header);
-                self.option_statements(scope, &method.options());
+                self.option_statements(method.full_name(), scope, &method.options());
                 self.page.close_with("};");
             }
         }
         self.page.close();
     }
 
-    fn option_statements(&mut self, scope: &str, options: &DynamicMessage) {
-        for assignment in options::assignments(options, &self.names, scope) {
+    fn option_statements(&mut self, full_name: &str, scope: &str, options: &DynamicMessage) {
+        for assignment in self.assignments(full_name, scope, options) {
             self.page.line(&format!("option {assignment};"));
         }
+    }
+
+    /// All options of the declaration with this full name.
+    fn assignments(&self, full_name: &str, scope: &str, options: &DynamicMessage) -> Vec<String> {
+        let mut assignments = options::assignments(options, &self.names, scope);
+        if let Some(undefined) = self.compiled.undefined_options.get(full_name) {
+            assignments.extend(undefined.iter().map(undefined::assignment));
+        }
+        // By name alone: the values of a repeated option keep their order.
+        self.normalize(&mut assignments, |assignment| {
+            let name = assignment.split([' ', ')']).next().unwrap_or_default();
+            name.trim_start_matches('(').to_owned()
+        });
+        assignments
     }
 
     /// Each range is its first and its last number.

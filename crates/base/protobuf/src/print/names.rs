@@ -4,6 +4,8 @@ use std::collections::HashSet;
 
 use prost_reflect::FileDescriptor;
 
+use crate::full_name::{join, scopes};
+
 /// The words that the parser does not take for the start of a type name.
 const KEYWORDS: &str = "bool bytes double enum extend extensions fixed32 fixed64 float group int32 int64 map message \
     oneof option optional repeated required reserved sfixed32 sfixed64 sint32 sint64 stream string uint32 uint64";
@@ -79,20 +81,6 @@ impl Names {
         let found = scopes(scope).find(|scope| self.declared.contains(&join(scope, first)))?;
         Some(join(found, name))
     }
-}
-
-pub(super) fn join(scope: &str, name: &str) -> String {
-    if scope.is_empty() {
-        name.to_owned()
-    } else {
-        format!("{scope}.{name}")
-    }
-}
-
-/// A scope and those around it, from the inside.
-fn scopes(scope: &str) -> impl Iterator<Item = &str> {
-    let outer = scope.rmatch_indices('.').map(|(dot, _)| &scope[..dot]);
-    [scope].into_iter().chain(outer).chain([""])
 }
 
 /// The name of a field in JSON, unless `json_name` sets another.

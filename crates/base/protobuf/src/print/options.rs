@@ -1,7 +1,7 @@
 //! Options and their values as text.
 //!
-//! A descriptor does not record how an option was written, so each value has one form. Options that no imported
-//! file declares cannot be written, and are left out.
+//! A descriptor does not record how an option was written, so each value has one form. The options of a
+//! descriptor that no imported file declares have no name, and are left out.
 
 use prost_reflect::{DynamicMessage, Kind, MapKey, Value};
 

@@ -12,7 +12,8 @@ use prost_reflect::{
 use prost_types::FieldDescriptorProto;
 use prost_types::field_descriptor_proto::Type;
 
-use super::names::{join, map_entry_name};
+use super::names::map_entry_name;
+use crate::full_name::join;
 
 pub(super) struct Scope {
     pub(super) name: String,
@@ -31,15 +32,20 @@ impl Scope {
         scope
     }
 
-    pub(super) fn of_message(message: &MessageDescriptor) -> Self {
+    /// `explicit_entries` are the entries of maps that are printed as messages.
+    pub(super) fn of_message(
+        message: &MessageDescriptor,
+        explicit_entries: &HashSet<String>,
+    ) -> Self {
         let mut scope = Self::new(
             message.full_name(),
             message.parent_pool(),
             message.child_messages(),
         );
         for field in message.fields() {
-            let declared =
-                map_entry(&field).or_else(|| scope.group(field.field_descriptor_proto()));
+            let entry =
+                map_entry(&field).filter(|entry| !explicit_entries.contains(entry.full_name()));
+            let declared = entry.or_else(|| scope.group(field.field_descriptor_proto()));
             let name = declared.map(|message| message.full_name().to_owned());
             scope.declared_by_fields.extend(name);
             scope.has_groups |= field.is_group();
@@ -97,6 +103,24 @@ impl Scope {
         rest.filter(|message| !self.declared_by_fields.contains(message.full_name()))
             .collect()
     }
+}
+
+/// The entries of maps to print as messages, because `map<…>` would change the index of a later message for Java.
+/// `implicit` has the entries that already have that form.
+pub(super) fn explicit_entries(
+    message: &MessageDescriptor,
+    implicit: &HashSet<String>,
+) -> HashSet<String> {
+    let mut entries = HashSet::new();
+    let mut is_needed = false;
+    for nested in message.child_messages() {
+        if !nested.is_map_entry() {
+            is_needed |= !entries.is_empty();
+        } else if !implicit.contains(nested.full_name()) {
+            entries.insert(nested.full_name().to_owned());
+        }
+    }
+    if is_needed { entries } else { HashSet::new() }
 }
 
 /// The message of a field, if `map<…>` declares exactly that message.

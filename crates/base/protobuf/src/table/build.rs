@@ -1,6 +1,6 @@
 //! From resolved descriptors to the table.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use prost_reflect::{
     Cardinality, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, FileDescriptor,
@@ -11,7 +11,7 @@ use super::{Enum, EnumId, Field, Kind, Label, Message, MessageId, Scalar, Table,
 use crate::wire::zigzag;
 
 impl Table {
-    pub(crate) fn new(file: &FileDescriptor) -> Self {
+    pub(crate) fn new(file: &FileDescriptor, implicit_messages: &HashSet<String>) -> Self {
         let mut builder = Builder::default();
         let top_level = file
             .messages()
@@ -20,7 +20,8 @@ impl Table {
         let mut messages = Vec::new();
         // Each message can add others to the list.
         while let Some(descriptor) = builder.descriptors.get(messages.len()).cloned() {
-            messages.push(builder.message(&descriptor));
+            let is_implicit = implicit_messages.contains(descriptor.full_name());
+            messages.push(builder.message(&descriptor, is_implicit));
         }
         let mut table = Self {
             package: file.package_name().to_owned(),
@@ -45,7 +46,7 @@ struct Builder {
 }
 
 impl Builder {
-    fn message(&mut self, message: &MessageDescriptor) -> Message {
+    fn message(&mut self, message: &MessageDescriptor, is_implicit: bool) -> Message {
         let oneofs: Vec<_> = message
             .oneofs()
             .map(|oneof| oneof.name().to_owned())
@@ -86,6 +87,7 @@ impl Builder {
                 .map(|nested| self.message_id(&nested))
                 .collect(),
             is_map_entry: message.is_map_entry(),
+            is_implicit,
             well_known: None,
         }
     }

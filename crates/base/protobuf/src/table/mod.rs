@@ -40,6 +40,8 @@ pub(crate) struct Message {
     /// By message index.
     pub(crate) nested: Vec<MessageId>,
     pub(crate) is_map_entry: bool,
+    /// Whether the text declares it with `map<…>` or as a group, and not as a message.
+    pub(crate) is_implicit: bool,
     pub(crate) well_known: Option<WellKnown>,
 }
 
