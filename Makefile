@@ -518,6 +518,11 @@ chaos-teams: $(NODE_TARGET) chaos-librdkafka ## Run two teams with all features 
 	@python3 -B -m unittest --quiet jepsen.teams.checker_test
 	@$(CACHE)/chaos-kafka/bin/python -B -m jepsen.teams $(NODE_DIRECTORY)/flotilla --seconds $(or $(SECONDS),600) $(if $(SEED),--seed $(SEED))
 
+.PHONY: chaos-subjects
+chaos-subjects: $(NODE_TARGET) ## Register schemas through kills, pauses, recoveries and restores for 3 minutes (ROUNDS=, SEED=)
+	@python3 -B -m unittest --quiet jepsen.subjects.checker_test
+	@python3 -B -m jepsen.subjects $(NODE_DIRECTORY)/flotilla --rounds $(or $(ROUNDS),3) $(if $(SEED),--seed $(SEED))
+
 .PHONY: chaos-conditional
 chaos-conditional: ## Run chaos for 5 minutes with 16 writers that race with conditional appends (SECONDS=, CHAOS_ARGS=)
 	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads conditional --rate 800 --faults kill-leader,minority-leader $(CHAOS_ARGS)"

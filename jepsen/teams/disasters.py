@@ -5,6 +5,7 @@ import time
 from benches.comparison.processes import RunError, run, wait_until
 
 from .checker import CLUSTER_RESTORED
+from .client import Client
 from .history import ADMINISTRATOR
 from .nodes import NODES
 from .world import TEAMS, World, period
@@ -22,7 +23,7 @@ def recover(world: World, chance: random.Random) -> str:
     with period(world.history.delays, "recover", ""):
         with world.closed(*world.topics.values()):
             time.sleep(QUIET_SECONDS)
-            wait_for_replicas(world)
+            wait_for_replicas(world.admin)
             nodes.kill(*NODES)
             nodes.wipe(*lost)
             run(nodes.binary, "recover", *nodes.settings(survivor), "--survivors", survivor, "--yes")
@@ -30,7 +31,7 @@ def recover(world: World, chance: random.Random) -> str:
         nodes.start(*lost)
         rebalance(world)
         repair_connectors(world)
-        wait_for_replicas(world)
+        wait_for_replicas(world.admin)
     return f"node {survivor}"
 
 
@@ -40,7 +41,7 @@ def restore_cluster(world: World, _: random.Random) -> str:
         time.sleep(QUIET_SECONDS)
         # The next point may have begun before this moment.
         for _point in range(2):
-            wait_for_next_point(world)
+            wait_for_next_point(world.admin)
         with period(world.history.delays, CLUSTER_RESTORED, ""):
             nodes.kill(*NODES)
             nodes.wipe(*NODES)
@@ -66,18 +67,18 @@ def rebalance(world: World) -> None:
                 raise
 
 
-def wait_for_replicas(world: World) -> None:
+def wait_for_replicas(admin: Client) -> None:
     """Any node can be stopped when each partition has three complete replicas."""
     deadline = time.monotonic() + REPLICAS_SECONDS
-    while not all(world.admin.call("GET", f"/v1/cluster/nodes/{node}/can-stop").is_ok for node in NODES):
+    while not all(admin.call("GET", f"/v1/cluster/nodes/{node}/can-stop").is_ok for node in NODES):
         if time.monotonic() > deadline:
             raise RunError(f"some partitions still lack replicas after {REPLICAS_SECONDS} s")
         time.sleep(3)
 
 
-def wait_for_next_point(world: World) -> None:
+def wait_for_next_point(admin: Client) -> None:
     def last_point() -> object:
-        return world.admin.require("GET", "/v1/archive")["last_point_at_ms"]
+        return admin.require("GET", "/v1/archive")["last_point_at_ms"]
 
     previous = last_point()
     wait_until("the archive has a new point", lambda: last_point() != previous, 1)

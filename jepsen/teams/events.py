@@ -47,7 +47,7 @@ def restore_topic(world: World, chance: random.Random) -> str:
     topic = choose(world, chance, "orders", "state", "log", "events", "on")
     with period(world.history.delays, RESTORED, topic.name), world.closed(topic):
         # While leaders are elected, a deletion does not wait for the archive long enough.
-        wait_for_next_point(world)
+        wait_for_next_point(world.admin)
         with period(world.history.delays, DELETING, topic.name):
             world.delete(topic)
         time.sleep(chance.uniform(0, 4))

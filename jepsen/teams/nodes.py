@@ -23,8 +23,8 @@ class Nodes:
         self.archive = directory / "archive"
         self.archive.mkdir()
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        free = [f"127.0.0.1:{port}" for port in free_ports(5 * len(NODES))]
-        self.grpc, self.peers, self.http, self.text, self.kafka = (free[kind::5] for kind in range(5))
+        free = [f"127.0.0.1:{port}" for port in free_ports(6 * len(NODES))]
+        self.grpc, self.peers, self.http, self.text, self.kafka, self.registry = (free[kind::6] for kind in range(6))
         self.save_key(ADMINISTRATOR, run(binary, "key", "generate"))
 
     def save_key(self, caller: str, key: str) -> None:
@@ -40,7 +40,7 @@ class Nodes:
             "node.id": node, "node.data_dir": self.directory / f"node-{node}",
             "cluster.nodes": ",".join(f"{one}={peer}" for one, peer in zip(NODES, self.peers, strict=True)),
             "listen.client": self.grpc[at], "listen.peer": self.peers[at], "listen.http": self.http[at], "listen.text": self.text[at],
-            "listen.kafka": self.kafka[at], "listen.connect": "off", "kafka.create_topics": "off",
+            "listen.kafka": self.kafka[at], "listen.registry": self.registry[at], "listen.connect": "off", "kafka.create_topics": "off",
             "auth.enabled": "on", "auth.bootstrap_key_file": self.key_file(ADMINISTRATOR),
             "archive.url": self.archive.as_uri(), "outbound.allowed_networks": "127.0.0.0/8",
             # Several runs can share a few processors.
