@@ -153,7 +153,7 @@ func groups(t *testing.T, client *api.APIClient) {
 
 func subscriptions(t *testing.T, client *api.APIClient) {
 	name := "hook-" + run
-	body := api.NewSubscriptionBody{Name: name, Topic: topic, Endpoint: os.Getenv("ENDPOINT")}
+	body := api.NewSubscriptionBody{Name: name, Topic: topic, Endpoint: api.PtrString(os.Getenv("ENDPOINT"))}
 	body.SetStart("latest")
 	created, _, err := client.SubscriptionsAPI.CreateSubscription(ctx).NewSubscriptionBody(body).Execute()
 	check(t, err)

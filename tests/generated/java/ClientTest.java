@@ -60,17 +60,17 @@ public class ClientTest {
 
   static void publish() throws Exception {
     var json = payload("{\"order_id\":101}".getBytes(UTF_8));
-    var record = read(records.publish(TOPIC, json, null, null, null, 0, null, null, null, "application/json"));
+    var record = read(records.publish(TOPIC, json, null, null, null, null, null, 0, null, null, null, "application/json"));
     equal(record.getValue(), "{\"order_id\":101}");
     equal(record.getHeaders().contains(new HeaderBody().key("content-type").value("application/json")), true);
 
     var binary = payload(new byte[] {0, (byte) 0xff, (byte) 0x80});
-    equal(read(records.publish(TOPIC, binary, null, null, null, 0, null, null, null, null)).getValueBase64(), "AP+A");
+    equal(read(records.publish(TOPIC, binary, null, null, null, null, null, 0, null, null, null, null)).getValueBase64(), "AP+A");
   }
 
   static void keys() throws Exception {
-    var single = records.publish(TOPIC, payload("paid".getBytes(UTF_8)), null, null, "Zo%C3%AB", null, null, null, "percent", null);
-    var many = records.publishMany(TOPIC, List.of(new NewRecord().key("Zoë").value("sent")), null);
+    var single = records.publish(TOPIC, payload("paid".getBytes(UTF_8)), null, null, null, null, "Zo%C3%AB", null, null, null, "percent", null);
+    var many = records.publishMany(TOPIC, List.of(new NewRecord().key("Zoë").value("sent")), null, null, null);
     var inBatch = many.getOutcomes().get(0).getPublishedBody();
     equal(single.getPartition(), inBatch.getPartition());
     equal(read(single).getKey(), "Zoë");
@@ -79,7 +79,7 @@ public class ClientTest {
 
   static void batch() throws Exception {
     var batch = List.of(new NewRecord().value(Map.of("total", 12)), new NewRecord().value("lost").partition(99));
-    var response = records.publishManyWithHttpInfo(TOPIC, batch, null);
+    var response = records.publishManyWithHttpInfo(TOPIC, batch, null, null, null);
     equal(response.getStatusCode(), 207);
     equal(response.getData().getPublished(), 1);
     var outcomes = response.getData().getOutcomes();
@@ -88,7 +88,7 @@ public class ClientTest {
   }
 
   static void search() throws Exception {
-    var found = records.search(TOPIC, null, null, null, null, null, "Zoë", "paid", null, null, null).getRecords();
+    var found = records.search(TOPIC, null, null, null, null, null, "Zoë", "paid", null, null, null, null).getRecords();
     equal(found.size(), 1);
     equal(found.get(0).getValue(), "paid");
     equal(found.get(0).getTruncated(), false);
@@ -139,7 +139,7 @@ public class ClientTest {
 
   static RecordBody read(PublishedBody published) throws ApiException {
     var offset = published.getOffset().toString();
-    return records.fetch(TOPIC, published.getPartition(), offset, null, null, null, 10_000L, null).getRecords().get(0);
+    return records.fetch(TOPIC, published.getPartition(), offset, null, null, null, 10_000L, null, null).getRecords().get(0);
   }
 
   /** The generated client takes a payload only as a file. */
