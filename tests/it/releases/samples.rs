@@ -51,6 +51,14 @@ impl Sample {
         Self::unpack("level-2.tar.gz", "@2026-12-29 06:10:00")
     }
 
+    /// Release 0.3.0, at format level 3.
+    ///
+    /// It has the same as level 2, and the queue `thumbnails`, subjects in three formats, a topic that validates Avro, and
+    /// the sender of the scheduled message. Its connector writes Avro, and its newest recovery point is a patch.
+    pub(super) fn level_3() -> Self {
+        Self::unpack("level-3.tar.gz", "@2026-12-31 04:15:00")
+    }
+
     fn unpack(file: &str, clock: &'static str) -> Self {
         let directory = TempDir::new().unwrap();
         unpack(file, directory.path());

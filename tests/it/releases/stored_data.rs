@@ -161,6 +161,38 @@ async fn assert_rule_denies(cluster: &Cluster) {
     assert!(rules.contains("deny-consume"), "{rules}");
 }
 
+/// The schema with the highest id, 9, was deleted permanently. `expected.json` has the others.
+async fn assert_deleted_id_stays_unused(cluster: &Cluster) {
+    let register = "subject register fresh --type AVRO --file -";
+    let registered = run(cluster, register, r#""string""#).await;
+    assert_eq!(registered.code, Some(0), "{}", registered.stderr);
+    let shown = run(cluster, "subject show --id 9", "").await;
+    assert_eq!(shown.code, Some(4), "{}", shown.stdout);
+}
+
+/// Uploads 0, 1, 4 and 5 were accepted, 3 was rejected, 2 was released for 12 hours, and 6 for a second.
+async fn assert_queue_continues(cluster: &Cluster) {
+    // A restore pauses the queue.
+    let resumed = run(cluster, "subscription resume thumbnails", "").await;
+    assert_eq!(resumed.code, Some(0), "{}", resumed.stderr);
+    let receive = "subscription receive thumbnails --accept -o json";
+    let mut attempts = Vec::new();
+    for _ in 0..4 {
+        let received = run(cluster, receive, "").await;
+        let message: Value = serde_json::from_str(&received.stdout).expect(&received.stderr);
+        attempts.push(format!("{}:{}", message["offset"], message["attempt"]));
+    }
+    attempts.sort_unstable();
+    assert_eq!(attempts, ["6:2", "7:1", "8:1", "9:1"]);
+}
+
+/// Checks what `expected.json` of level 3 cannot express.
+async fn assert_level_3_continues(cluster: &Cluster) {
+    assert_rule_denies(cluster).await;
+    assert_deleted_id_stays_unused(cluster).await;
+    assert_queue_continues(cluster).await;
+}
+
 /// Goal: three nodes of this release find everything that three nodes of a release stored, even after a restart.
 async fn open_whole(sample: &Sample) -> Cluster {
     let expected = expected_of(sample);
@@ -182,6 +214,13 @@ async fn format_level_2_opens_whole() {
     let sample = Sample::level_2();
     let cluster = open_whole(&sample).await;
     assert_rule_denies(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn format_level_3_opens_whole() {
+    let sample = Sample::level_3();
+    let cluster = open_whole(&sample).await;
+    assert_level_3_continues(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -236,14 +275,36 @@ async fn backup_of_format_2_is_restored_whole() {
     assert_rule_denies(&cluster).await;
 }
 
+/// Restores a directory of the sample into a new cluster, and compares that with `expected.json`.
+async fn restore_whole(sample: &Sample, command: &str, directory: &str) -> Cluster {
+    let cluster = sample.start_empty().await;
+    let restore = format!("{command} {}", sample.path(directory).display());
+    let restored = run(&cluster, &restore, "").await;
+    assert_eq!(restored.code, Some(0), "{}", restored.stderr);
+    assert_whole(&cluster, &expected_of(sample)).await;
+    cluster
+}
+
 /// Goal: the archive of 0.2.0 restores everything that its cluster had.
 #[tokio::test(flavor = "multi_thread")]
 async fn archive_of_format_level_2_is_restored_whole() {
     let sample = Sample::level_2();
-    let cluster = sample.start_empty().await;
-    let restore = format!("restore --from {}", sample.path("archive").display());
-    let restored = run(&cluster, &restore, "").await;
-    assert_eq!(restored.code, Some(0), "{}", restored.stderr);
-    assert_whole(&cluster, &expected_of(&sample)).await;
+    let cluster = restore_whole(&sample, "restore --from", "archive").await;
     assert_rule_denies(&cluster).await;
+}
+
+/// Goal: a backup of 0.3.0 restores everything that its cluster had.
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_of_format_level_3_is_restored_whole() {
+    let sample = Sample::level_3();
+    let cluster = restore_whole(&sample, "restore", "backup").await;
+    assert_level_3_continues(&cluster).await;
+}
+
+/// Goal: the archive of 0.3.0 restores everything that its cluster had, from a point that is a patch.
+#[tokio::test(flavor = "multi_thread")]
+async fn archive_of_format_level_3_is_restored_whole() {
+    let sample = Sample::level_3();
+    let cluster = restore_whole(&sample, "restore --from", "archive").await;
+    assert_level_3_continues(&cluster).await;
 }
