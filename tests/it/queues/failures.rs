@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use flotilla_client::SettlementOutcome::{AlreadyFinished, Stale};
+use flotilla_client::admin::SubscriptionPhase;
+use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 
 use super::worker::{Worker, publish_jobs};
-use crate::push::delivery::start_cluster;
+use crate::push::delivery::{start_cluster, work};
 use crate::support::topics::{create, name};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,6 +46,13 @@ async fn leases_survive_a_restart_and_settlements_survive_a_kill() {
             .all(|outcome| outcome.is_success())
     );
     cluster.node_mut(second).kill();
+    let state = until("a new owner", Duration::from_secs(60), async || {
+        let described = client.admin().describe_subscription(&work("work")).await;
+        let state = described.ok()?.state?;
+        (state.node != second && state.phase == SubscriptionPhase::Delivering).then_some(state)
+    })
+    .await;
+    assert_eq!(state.lag_messages, 4, "its first report has the lag");
     let [again, _] = worker.expect([("a2", 1), ("b1", 1)]).await;
     assert_eq!(again.id, a2.id);
     assert_eq!(worker.try_settle(a2.accept()).await, Stale);

@@ -295,6 +295,10 @@ impl Report {
         self.failure = None;
     }
 
+    pub(crate) fn knows_lag(&self) -> bool {
+        !self.lag.is_empty()
+    }
+
     /// The age of the oldest unfinished message.
     pub(crate) fn lag_age(&self) -> Duration {
         self.lag.latest.age

@@ -200,7 +200,7 @@ async fn set_paused(
     )))?;
     if !is_paused && before.is_ok_and(|before| !before.config.is_paused) {
         output.note(format_args!(
-            "subscription {name} was not paused, so nothing has changed. To start waiting retries, pause it first"
+            "subscription {name} was not paused. To start waiting retries, pause it first"
         ));
     }
     render::requested(name, done, format, output)

@@ -188,6 +188,9 @@ impl Delivery {
         }
         self.surveyor.keep(survey);
         self.reading.read_all(&mut self.backlog);
+        if !self.report.knows_lag() {
+            self.lag.start(self.backlog.ledger());
+        }
     }
 
     pub(super) fn on_measured(&mut self, measured: &Measured) {
@@ -210,8 +213,12 @@ impl Delivery {
         {
             lag.messages += total - finished;
         }
+        let is_first = !self.report.knows_lag();
         self.report.note_lag(lag, now);
         self.read_expiring();
+        if is_first {
+            self.publish_state();
+        }
     }
 
     /// Returns whether the topic was created again or restored.

@@ -63,11 +63,9 @@ impl Delivery {
         if let Some(failure) = failure {
             return (SubscriptionPhase::Failing, failure.to_owned());
         }
-        let is_starting = match self.leases {
-            Some(_) => self.surveyor.latest().is_none(),
-            None => self.address.is_pending(),
-        };
-        if is_starting {
+        let checks_address = self.leases.is_none() && self.address.is_pending();
+        // Otherwise the lag of 0 would say that nothing is left to do.
+        if checks_address || !self.report.knows_lag() {
             return (SubscriptionPhase::Starting, String::new());
         }
         let blocked = self.report.blocked();

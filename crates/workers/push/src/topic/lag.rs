@@ -97,6 +97,10 @@ impl LagHistory {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.samples.is_empty()
+    }
+
     /// Estimated time until the lag is zero, at the current rate. `None` if the lag is not decreasing, or if all
     /// remaining messages are among the `retrying` ones, whose delays do not depend on the rate.
     pub(crate) fn caught_up_in(&self, retrying: u64) -> Option<Duration> {
