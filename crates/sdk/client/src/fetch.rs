@@ -138,10 +138,10 @@ async fn look(
     };
     let Some(replica) = options.replica else {
         let timeout = core.config.attempt_timeout;
-        let (fetched, _) = core
+        let retried = core
             .send_with_retries(core.deadline(), timeout, Repeat::ReadOnly, send)
             .await?;
-        return Ok(fetched);
+        return Ok(retried.response);
     };
     let deadline = core.deadline();
     let address = core.metadata.node_address(replica, deadline).await?;

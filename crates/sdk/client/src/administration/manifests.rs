@@ -345,10 +345,10 @@ async fn apply_in_parts(
         async move { client.apply_manifest_in_parts(parts).await }
     };
     let timeout = core.config.attempt_timeout;
-    let (response, _) = core
+    let retried = core
         .send_with_retries(deadline, timeout, Repeat::IfDefinite, send)
         .await?;
-    Ok(response)
+    Ok(retried.response)
 }
 
 fn write_manifest(manifest: &Manifest, quotas: Option<&[Quota]>) -> v1::Manifest {

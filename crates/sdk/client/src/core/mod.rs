@@ -51,6 +51,13 @@ pub(crate) enum Repeat {
     IfDefinite,
 }
 
+/// The response to the last attempt of a call.
+pub(crate) struct Retried<T> {
+    pub(crate) response: T,
+    /// An earlier attempt may have been applied, so an error inside of the response is not definite.
+    pub(crate) may_be_applied: bool,
+}
+
 impl Core {
     pub(crate) fn over(factory: ChannelFactory, config: ClientConfig) -> Result<Self, ClientError> {
         config.validate()?;
@@ -173,18 +180,19 @@ impl Core {
         ResponseFuture::new(self.call_encoded(deadline, Duration::ZERO, repeat, call.into_call()))
     }
 
-    /// Like [`call_until`](Self::call_until), for a response that can contain errors. Also returns whether an earlier attempt may
-    /// have been applied.
+    /// Like [`call_until`](Self::call_until), for a response that can contain errors.
     pub(crate) async fn call_with_doubt<'a, C: IntoCall<'a>>(
         &'a self,
         deadline: Instant,
         repeat: Repeat,
         call: C,
-    ) -> Result<(C::Response, bool), ClientError> {
+    ) -> Result<Retried<C::Response>, ClientError> {
         let sent = self.send_encoded(deadline, Duration::ZERO, repeat, call.into_call());
-        let (encoded, may_be_applied) = sent.await?;
-        let response = call::decode::<_, ClientError>(encoded.unwrap_or_default())?;
-        Ok((response, may_be_applied))
+        let retried = sent.await?;
+        Ok(Retried {
+            response: call::decode::<_, ClientError>(retried.response.unwrap_or_default())?,
+            may_be_applied: retried.may_be_applied,
+        })
     }
 
     /// Like [`call`](Self::call). Each node gets at least this time to respond.
@@ -262,7 +270,7 @@ impl Core {
         call: EncodedCall<'a>,
     ) -> BoxFuture<'a, Result<Encoded, ClientError>> {
         let sent = self.send_encoded(deadline, response_timeout, repeat, call);
-        Box::pin(sent.map_ok(|(encoded, _)| encoded))
+        Box::pin(sent.map_ok(|retried| retried.response))
     }
 
     fn send_encoded<'a>(
@@ -271,7 +279,7 @@ impl Core {
         response_timeout: Duration,
         repeat: Repeat,
         call: EncodedCall<'a>,
-    ) -> BoxFuture<'a, Result<(Encoded, bool), ClientError>> {
+    ) -> BoxFuture<'a, Result<Retried<Encoded>, ClientError>> {
         let response_timeout = response_timeout.max(self.config.attempt_timeout);
         let send = move |channel, timeout| call.send(channel, timeout);
         Box::pin(self.send_with_retries(deadline, response_timeout, repeat, send))
@@ -291,15 +299,14 @@ impl Core {
         })
     }
 
-    /// Tries the nodes in turn. Returns the response, and whether an earlier attempt may have been applied. It is compiled again for
-    /// each `send`, so only streaming calls use it directly.
+    /// Tries the nodes in turn. It is compiled again for each `send`, so only streaming calls use it directly.
     pub(crate) async fn send_with_retries<T, F, Fut>(
         &self,
         deadline: Instant,
         mut response_timeout: Duration,
         repeat: Repeat,
         send: F,
-    ) -> Result<(T, bool), ClientError>
+    ) -> Result<Retried<T>, ClientError>
     where
         F: Fn(NodeChannel, Duration) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
@@ -331,7 +338,10 @@ impl Core {
                     Ok(response) => {
                         self.metadata.keep_fresh();
                         let best = copies::best_response(self, address, response, &send);
-                        return Ok((copies::accept(Box::pin(best).await?), may_be_applied));
+                        return Ok(Retried {
+                            response: copies::accept(Box::pin(best).await?),
+                            may_be_applied,
+                        });
                     }
                     Err(error) => error,
                 };

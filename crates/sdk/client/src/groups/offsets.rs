@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::ClientError;
 use crate::PartitionName;
-use crate::core::{Core, Repeat};
+use crate::core::{Core, Repeat, Retried};
 
 /// Numbers the commits of all members of this process, so that a node recognises one that arrives late.
 static NEXT_SEQUENCE: AtomicU64 = AtomicU64::new(1);
@@ -51,7 +51,10 @@ pub(crate) fn commit<'a>(
                 offsets: part.to_vec(),
                 sequence: NEXT_SEQUENCE.fetch_add(1, Ordering::Relaxed),
             };
-            let (response, may_be_applied) = match core
+            let Retried {
+                response,
+                may_be_applied,
+            } = match core
                 .call_with_doubt(deadline, Repeat::Always, request)
                 .await
             {
