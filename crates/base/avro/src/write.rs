@@ -29,6 +29,24 @@ pub fn index(out: &mut Vec<u8>, value: usize) {
     long(out, value as i64);
 }
 
+/// Puts a length or a number of items before the bytes from `start` on.
+#[inline]
+pub fn insert_index(out: &mut Vec<u8>, start: usize, value: usize) {
+    let end = out.len();
+    index(out, value);
+    let width = out.len() - end;
+    out[start..].rotate_right(width);
+}
+
+/// A union of null and another type, in this order.
+#[inline]
+pub fn optional<T>(out: &mut Vec<u8>, value: Option<T>, write: impl FnOnce(&mut Vec<u8>, T)) {
+    index(out, value.is_some().into());
+    if let Some(value) = value {
+        write(out, value);
+    }
+}
+
 #[inline]
 pub fn float(out: &mut Vec<u8>, value: f32) {
     out.extend_from_slice(&value.to_le_bytes());

@@ -7,8 +7,12 @@ use flotilla_cdc_config::AvroOptions;
 use flotilla_transforms::{AvroSchema, TransformError};
 
 use super::Frame;
+use super::metadata::Metadata;
 use crate::events::json::{KEPT_BYTES_MAX, take};
 use crate::json::in_connect_order;
+
+/// Enough for the [`Metadata`] of an event in Avro, unless the names in it are long.
+const METADATA_BYTES: usize = 192;
 
 /// How Avro concerns the events of tables.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,7 +50,7 @@ impl Framing {
         }
     }
 
-    /// Prepares a buffer for a payload, which [`Self::finish`] takes out again.
+    /// Prepares a buffer for the beginning of an envelope in JSON, up to the end of its rows.
     pub(super) fn begin(&self, buffer: &mut Vec<u8>) {
         buffer.clear();
         if let Self::Json(frame) = self {
@@ -54,14 +58,29 @@ impl Framing {
         }
     }
 
-    pub(super) fn finish(&self, buffer: &mut Vec<u8>) -> Result<Bytes, TransformError> {
-        if let Self::Json(frame) = self {
-            buffer.extend_from_slice(frame.end);
-            return Ok(take(buffer));
+    /// Completes the envelope, and takes it out of the buffer.
+    pub(super) fn finish(
+        &self,
+        buffer: &mut Vec<u8>,
+        metadata: &Metadata<'_>,
+    ) -> Result<Bytes, TransformError> {
+        match self {
+            Self::Json(frame) => {
+                metadata.write_json(buffer);
+                buffer.push(b'}');
+                buffer.extend_from_slice(frame.end);
+                Ok(take(buffer))
+            }
+            Self::Avro(schema) => {
+                let schema = schema.as_ref().map_err(Clone::clone)?;
+                let mut body = Vec::with_capacity(buffer.len() + METADATA_BYTES);
+                let encoded = schema.encode_first_fields(buffer, &mut body);
+                buffer.clear();
+                buffer.shrink_to(KEPT_BYTES_MAX);
+                encoded?;
+                metadata.write_avro(&mut body);
+                Ok(body.into())
+            }
         }
-        let body = self.around(buffer);
-        buffer.clear();
-        buffer.shrink_to(KEPT_BYTES_MAX);
-        body
     }
 }

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use flotilla_cdc_config::{ConnectorSettings, valid_topic_name};
 use serde_json::json;
 
+use super::metadata::write_transaction;
 use super::source::SourceWriter;
 use super::transaction::{encode, encode_key};
-use super::{Frame, Schemas, schema, write_transaction};
+use super::{Frame, Schemas, schema};
 use crate::change::Origin;
 use crate::event::Event;
 use crate::events::event;
@@ -25,7 +26,7 @@ pub(in crate::events) fn message_event(
 ) -> Event {
     let mut out = b"{\"op\":\"m\",\"ts_ms\":".to_vec();
     write_integer(origin.captured_at_ms, &mut out);
-    SourceWriter::new(settings, "", "").write(origin, None, &mut out);
+    SourceWriter::new(settings, "", "").write_json(origin, None, &mut out);
     write_transaction(origin, settings.has_transaction_events, &mut out);
     let message = json!({"prefix": prefix, "content": STANDARD.encode(content)});
     out.extend_from_slice(format!(",\"message\":{message}}}").as_bytes());

@@ -6,6 +6,7 @@ mod column;
 mod default_value;
 mod framing;
 mod message;
+mod metadata;
 mod schema;
 mod source;
 mod transaction;
@@ -27,14 +28,15 @@ pub(super) use self::transaction::transaction_event;
 
 use self::column::FieldWriter;
 use self::framing::Framing;
+use self::metadata::Metadata;
 use self::source::SourceWriter;
-use super::json::{Separator, write_integer, write_unsigned};
+use super::failed;
+use super::json::Separator;
 use super::loss::{Loss, Losses};
 use super::table_cache::{SelectedColumns, TableCache};
 use super::topic::renamed;
 use super::value::{ColumnError, latest_value, unknown_key_column, value_at};
-use super::{code, failed};
-use crate::change::{Change, ChangeKind, Origin, Table};
+use crate::change::{Change, ChangeKind, Table};
 use crate::event::{Event, EventError};
 use crate::json::in_connect_order;
 
@@ -155,11 +157,14 @@ impl DebeziumForm {
             table
                 .write_row(part.after, old, out, &mut altered)
                 .map_err(fail)?;
-            table.source.write(&origin, copied, out);
-            let has_transaction = settings.has_transaction_events && copied.is_none();
-            write_transaction(&origin, has_transaction, out);
-            write_end(part.operation, &origin, out);
-            let value = table.value_framing.finish(out);
+            let metadata = Metadata {
+                source: &table.source,
+                origin: &origin,
+                copied,
+                has_transaction: settings.has_transaction_events && copied.is_none(),
+                operation: part.operation,
+            };
+            let value = table.value_framing.finish(out, &metadata);
             let key = part
                 .key
                 .map(|key| table.key_framing.around(&key))
@@ -475,35 +480,4 @@ fn report(mut altered: Vec<(usize, Loss)>, table: &Table, event: &mut Event, los
             .headers
             .push((ALTERED_HEADER.to_owned(), Some(column.into())));
     }
-}
-
-fn write_transaction(origin: &Origin, is_included: bool, out: &mut Vec<u8>) {
-    out.extend_from_slice(b",\"transaction\":");
-    let Some(id) = is_included.then(|| transaction::id(origin)).flatten() else {
-        out.extend_from_slice(b"null");
-        return;
-    };
-    out.extend_from_slice(b"{\"id\":\"");
-    out.extend_from_slice(id.as_bytes());
-    out.extend_from_slice(b"\",\"total_order\":");
-    write_unsigned(origin.order, out);
-    out.extend_from_slice(b",\"data_collection_order\":");
-    write_unsigned(origin.order_in_table, out);
-    out.push(b'}');
-}
-
-fn write_end(operation: Operation, origin: &Origin, out: &mut Vec<u8>) {
-    out.extend_from_slice(b",\"op\":\"");
-    out.extend_from_slice(code(operation).as_bytes());
-    out.push(b'"');
-    let now = origin.captured_at_ms;
-    for (label, factor) in [
-        (",\"ts_ms\":", 1),
-        (",\"ts_us\":", 1000),
-        (",\"ts_ns\":", 1_000_000),
-    ] {
-        out.extend_from_slice(label.as_bytes());
-        write_integer(now.saturating_mul(factor), out);
-    }
-    out.push(b'}');
 }

@@ -53,7 +53,7 @@ struct Field {
 /// The JSON that is left, and the Avro so far.
 struct Pass<'a> {
     rest: &'a [u8],
-    out: Vec<u8>,
+    out: &'a mut Vec<u8>,
     /// The fields around a value that does not fit, from the inside.
     path: Vec<&'a str>,
 }
@@ -68,25 +68,50 @@ impl Encoder {
     }
 
     pub(super) fn encode(&self, json: &[u8]) -> Result<Vec<u8>, TransformError> {
-        let mut pass = Pass {
-            rest: json,
-            out: Vec::with_capacity(json.len() / 2 + 16),
-            path: Vec::new(),
-        };
-        if pass.value(&self.root).is_some() && pass.rest.is_empty() {
-            return Ok(pass.out);
-        }
-        let error = TransformError::new(if pass.rest.starts_with(b"null") {
-            "it is null, but its schema requires a value"
-        } else {
-            "its value does not have the type of its schema"
-        });
-        if pass.path.is_empty() {
-            return Err(error);
-        }
-        pass.path.reverse();
-        Err(error.within(format_args!("field `{}`", pass.path.join("."))))
+        let mut out = Vec::with_capacity(json.len() / 2 + 16);
+        convert(json, &mut out, |pass| pass.value(&self.root))?;
+        Ok(out)
     }
+
+    pub(super) fn encode_first_fields(
+        &self,
+        json: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), TransformError> {
+        convert(json, out, |pass| {
+            let Shape::Record(fields) = &self.root.shape else {
+                return None;
+            };
+            pass.out.extend(self.root.branch);
+            pass.open_record(fields)
+        })
+    }
+}
+
+/// `read` must take all of the JSON.
+fn convert<'a>(
+    json: &'a [u8],
+    out: &'a mut Vec<u8>,
+    read: impl FnOnce(&mut Pass<'a>) -> Option<()>,
+) -> Result<(), TransformError> {
+    let mut pass = Pass {
+        rest: json,
+        out,
+        path: Vec::new(),
+    };
+    if read(&mut pass).is_some() && pass.rest.is_empty() {
+        return Ok(());
+    }
+    let error = TransformError::new(if pass.rest.starts_with(b"null") {
+        "it is null, but its schema requires a value"
+    } else {
+        "its value does not have the type of its schema"
+    });
+    if pass.path.is_empty() {
+        return Err(error);
+    }
+    pass.path.reverse();
+    Err(error.within(format_args!("field `{}`", pass.path.join("."))))
 }
 
 impl Node {
@@ -151,29 +176,29 @@ impl<'a> Pass<'a> {
         match &node.shape {
             Shape::Int => {
                 let number = i32::try_from(self.integer()?).ok()?;
-                write::int(&mut self.out, number);
+                write::int(self.out, number);
             }
             Shape::Long => {
                 let number = self.integer()?;
-                write::long(&mut self.out, number);
+                write::long(self.out, number);
             }
             Shape::Float => {
                 let number = self.word()?;
-                write::float(&mut self.out, number);
+                write::float(self.out, number);
             }
             Shape::Double => {
                 let number = self.word()?;
-                write::double(&mut self.out, number);
+                write::double(self.out, number);
             }
             Shape::Boolean => {
                 let flag = self.word()?;
-                write::boolean(&mut self.out, flag);
+                write::boolean(self.out, flag);
             }
             Shape::String => self.string()?,
             Shape::Bytes => {
                 let start = self.out.len();
                 self.base64()?;
-                self.insert_long(start, self.out.len() - start);
+                write::insert_index(self.out, start, self.out.len() - start);
             }
             Shape::RawBytes => self.base64()?,
             Shape::Array(items) => self.items(*b"[]", |pass| pass.value(items))?,
@@ -182,12 +207,16 @@ impl<'a> Pass<'a> {
                 pass.skip(b':')?;
                 pass.value(values)
             })?,
-            Shape::Record(fields) => self.record(fields)?,
+            Shape::Record(fields) => {
+                self.open_record(fields)?;
+                self.skip(b'}')?;
+            }
         }
         Some(())
     }
 
-    fn record(&mut self, fields: &'a [Field]) -> Option<()> {
+    /// Ends before the closing brace, or where the JSON ends after a field.
+    fn open_record(&mut self, fields: &'a [Field]) -> Option<()> {
         self.skip(b'{')?;
         for field in fields {
             self.rest = self.rest.strip_prefix(&*field.label)?;
@@ -195,8 +224,11 @@ impl<'a> Pass<'a> {
                 self.path.push(&field.name);
                 return None;
             }
+            if self.rest.is_empty() {
+                break;
+            }
         }
-        self.skip(b'}')
+        Some(())
     }
 
     /// Writes all items as one block.
@@ -216,7 +248,7 @@ impl<'a> Pass<'a> {
             count += 1;
         }
         if count > 0 {
-            self.insert_long(start, count);
+            write::insert_index(self.out, start, count);
         }
         self.out.push(END_OF_ITEMS);
         Some(())
@@ -263,14 +295,14 @@ impl<'a> Pass<'a> {
         self.skip(b'"')?;
         let mut run = self.until_special()?;
         if self.skip(b'"').is_some() {
-            write::bytes(&mut self.out, run);
+            write::bytes(self.out, run);
             return Some(());
         }
         let start = self.out.len();
         loop {
             self.out.extend_from_slice(run);
             if self.skip(b'"').is_some() {
-                self.insert_long(start, self.out.len() - start);
+                write::insert_index(self.out, start, self.out.len() - start);
                 return Some(());
             }
             let character = self.escape()?;
@@ -310,21 +342,13 @@ impl<'a> Pass<'a> {
     fn base64(&mut self) -> Option<()> {
         self.skip(b'"')?;
         let text = self.until_special()?;
-        STANDARD.decode_vec(text, &mut self.out).ok()?;
+        STANDARD.decode_vec(text, self.out).ok()?;
         self.skip(b'"')
     }
 
     fn skip(&mut self, expected: u8) -> Option<()> {
         self.rest = self.rest.strip_prefix(&[expected])?;
         Some(())
-    }
-
-    /// Puts a length or a count before the bytes from `start` on.
-    fn insert_long(&mut self, start: usize, number: usize) {
-        let end = self.out.len();
-        write::index(&mut self.out, number);
-        let width = self.out.len() - end;
-        self.out[start..].rotate_right(width);
     }
 }
 

@@ -85,6 +85,15 @@ impl AvroSchema {
     pub fn encode(&self, payload: &[u8]) -> Result<Bytes, TransformError> {
         self.encoder.encode(payload).map(Bytes::from)
     }
+
+    /// Appends the beginning of a body. `payload` ends after one of its fields, and the caller writes the other ones.
+    pub fn encode_first_fields(
+        &self,
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), TransformError> {
+        self.encoder.encode_first_fields(payload, out)
+    }
 }
 
 impl AvroWriter {
