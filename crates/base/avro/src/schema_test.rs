@@ -43,6 +43,13 @@ fn canonical_text_is_that_of_java() {
 }
 
 #[test]
+fn logical_type_that_is_no_string_does_not_change_the_encoding() {
+    let plain = schema("'int'");
+    assert!(plain.same_encoding(&schema("{'type':'int','logicalType':{'b':1,'a':2}}")));
+    assert!(!plain.same_encoding(&schema("{'type':'int','logicalType':'date'}")));
+}
+
+#[test]
 fn references_are_printed_by_name_and_may_repeat_a_type() {
     let id = quoted("{'type':'fixed','name':'Id','size':1}");
     let first = record(&format!("{{'name':'id','type':{id}}}"));
