@@ -19,6 +19,7 @@ mod rebuild;
 mod recent_writes;
 mod replacement;
 mod replication;
+mod round_clock;
 mod timer;
 mod timers;
 

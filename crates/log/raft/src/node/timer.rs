@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::RaftNode;
 use super::campaign::{CampaignOutcome, Failures, can_win};
 use super::progress_watch::ProgressWatch;
+use super::round_clock::RoundClock;
 use crate::config::RaftConfig;
 use crate::group::Group;
 
@@ -28,7 +29,7 @@ pub(super) struct Timer {
     proposals: u64,
     /// The last leadership of this node, until its requests have been answered.
     leadership: Option<ProgressWatch>,
-    /// When the timer first found the replica without a leader.
+    /// When the timer first found the replica without a leader, or when the node has caught up after a pause.
     leaderless_since: Option<Instant>,
     /// The term at the last check.
     epoch: Option<LeaderEpoch>,
@@ -57,13 +58,17 @@ pub(super) struct Round {
     reached_at: BTreeMap<NodeId, Instant>,
     /// How much longer than usual a follower waits for a leader whose node responds.
     grace: Duration,
+    /// Until then, a leader may seem silent only because this node was paused.
+    caught_up_at: Instant,
 }
 
 impl Round {
-    pub(super) fn new(node: &RaftNode, active_groups: usize) -> Self {
+    pub(super) fn new(node: &RaftNode, active_groups: usize, clock: &mut RoundClock) -> Self {
+        let now = Instant::now();
         let links = node.links.all().into_iter();
         Self {
-            now: Instant::now(),
+            now,
+            caught_up_at: clock.note_round(now),
             responsive: node.responsive_peers(),
             running: node.peers_where(|link| link.is_responding(node.config.silence_timeout())),
             reached_at: links.map(|link| (link.peer, link.reached_at())).collect(),
@@ -187,7 +192,10 @@ impl Timer {
         if !can_win(group, &round.responsive) {
             return None;
         }
-        let since = *self.leaderless_since.get_or_insert(round.now);
+        // Further pauses do not move this time, so a starved node still stands.
+        let since = *self
+            .leaderless_since
+            .get_or_insert_with(|| round.now.max(round.caught_up_at));
         let turn = if is_needed {
             round.now
         } else {

@@ -20,6 +20,7 @@ use super::RaftNode;
 use super::allowance::Allowance;
 use super::campaign::{self, CampaignOutcome};
 use super::pauses::Pauses;
+use super::round_clock::RoundClock;
 use super::timer::{Need, Round, Timer};
 use crate::config::RaftConfig;
 use crate::group::{Activated, scatter};
@@ -36,6 +37,7 @@ impl RaftNode {
             config: self.config.clone(),
             active: BTreeMap::new(),
             allowance: Allowance::default(),
+            clock: RoundClock::new(Instant::now(), self.config.ping_interval()),
             campaigns: JoinSet::new(),
         };
         let running = timers.run(Arc::downgrade(self), self.activated.clone());
@@ -47,6 +49,7 @@ struct Timers {
     config: RaftConfig,
     active: BTreeMap<RaftGroupId, Timer>,
     allowance: Allowance,
+    clock: RoundClock,
     /// They end with the timers.
     campaigns: JoinSet<(RaftGroupId, CampaignOutcome)>,
 }
@@ -97,7 +100,7 @@ impl Timers {
 
     fn check_groups(&mut self, node: &RaftNode) {
         node.note_write_delays();
-        let round = Round::new(node, self.active.len());
+        let round = Round::new(node, self.active.len(), &mut self.clock);
         self.active.retain(|id, timer| {
             if round.now < timer.check_at || timer.need == Need::Campaigning {
                 return true;
@@ -145,7 +148,7 @@ impl Timers {
         if waiting.is_empty() {
             return has_backlog;
         }
-        let round = Round::new(node, 0);
+        let round = Round::new(node, 0, &mut self.clock);
         for (_, id, timer) in waiting {
             let Some(replica) = node.groups.get(id) else {
                 continue;
