@@ -19,12 +19,19 @@ HEADLINES = (
 
 
 def publish(files: list[Path], *, replaces_all: bool) -> None:
-    merged = readings.load(files if replaces_all or not PUBLISHED.exists() else [PUBLISHED, *files])
+    published = {} if replaces_all or not PUBLISHED.exists() else readings.load([PUBLISHED])
+    merged = with_rows_replaced(published, readings.load(files))
     readings.save(merged, PUBLISHED)
     replace_part(BENCHES.parent / "docs/benchmarks.md", tables.render(merged))
     if image := chart.render(merged):
         CHART.write_text(image)
         replace_part(BENCHES.parent / "README.md", headline(merged))
+
+
+def with_rows_replaced(published: Results, measured: Results) -> Results:
+    """A row keeps none of its earlier columns, because their ratios would compare different runs or machines."""
+    rows = {series.row for series in measured.values()}
+    return measured | {key: series for key, series in published.items() if series.row not in rows}
 
 
 def headline(merged: Results) -> str:
