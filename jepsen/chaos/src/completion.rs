@@ -316,11 +316,11 @@ impl Completion {
 /// Whether the topic has an event for the latest change of each row, unless a fault may have deleted it.
 fn is_captured(result: &CaptureResult, topic: &str, deleted: &BTreeSet<TopicPartition>) -> bool {
     let mut events = BTreeSet::new();
-    let mut partitions = BTreeMap::new();
+    let mut rows = BTreeSet::new();
     for event in &result.events {
         if let Some(change) = event.change {
             events.insert(change);
-            partitions.insert(change.row, &event.partition);
+            rows.insert(change.row);
         }
     }
     let mut latest = BTreeMap::<u64, RowChange>::new();
@@ -328,12 +328,42 @@ fn is_captured(result: &CaptureResult, topic: &str, deleted: &BTreeSet<TopicPart
         let found = latest.entry(change.row).or_insert(*change);
         *found = (*found).max(*change);
     }
-    let may_be_deleted = |row: &u64| match partitions.get(row) {
-        Some(partition) => deleted.contains(*partition),
-        // It is unknown which partition has the events of this row.
-        None => deleted.iter().any(|partition| partition.topic() == topic),
-    };
+    // A fault deletes the oldest records. So it has not deleted the latest change of a row that still has an event.
+    let has_deletions = deleted.iter().any(|partition| partition.topic() == topic);
+    let may_be_deleted = |row: &u64| has_deletions && !rows.contains(row);
     latest
         .values()
         .all(|change| events.contains(change) || may_be_deleted(&change.row))
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_checker::history::CapturedEvent;
+
+    use super::*;
+
+    #[test]
+    fn deletion_does_not_excuse_changes_after_a_remaining_event() {
+        let partition = TopicPartition::new("rows", 0);
+        let change = |version| RowChange {
+            row: 7,
+            version,
+            is_delete: false,
+        };
+        let with_event = |version: Option<u64>| CaptureResult {
+            committed: vec![change(1), change(2), change(3)],
+            rows: BTreeMap::from([(7, 3)]),
+            events: Vec::from_iter(version.map(|version| CapturedEvent {
+                partition: partition.clone(),
+                offset: Offset::new(version),
+                change: Some(change(version)),
+            })),
+        };
+        let deleted = BTreeSet::from([partition.clone()]);
+
+        assert!(!is_captured(&with_event(Some(2)), "rows", &deleted));
+        assert!(is_captured(&with_event(Some(3)), "rows", &deleted));
+        assert!(is_captured(&with_event(None), "rows", &deleted));
+        assert!(!is_captured(&with_event(None), "rows", &BTreeSet::new()));
+    }
 }
