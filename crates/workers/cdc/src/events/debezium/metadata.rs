@@ -139,7 +139,7 @@ mod tests {
                 framing.finish(&mut rows, &metadata).unwrap()
             };
             let id = json!({"type": "int32", "optional": false, "field": "id"});
-            let options = AvroOptions { has_metadata: true, null_is_default, schema_names: NameAdjustment::Avro };
+            let options = AvroOptions { has_metadata: true, null_is_default, schema_names: NameAdjustment::Underscore };
             let avro = Framing::avro(&schema::envelope("orders", &[id]), options);
             let json = Framing::Json(Frame::new(None::<&str>));
 
