@@ -97,6 +97,10 @@ impl FetchOptions {
 }
 
 /// The first offset of each batch, with the token of the job owner that has written it.
+#[cfg_attr(
+    not(feature = "internal"),
+    allow(unreachable_pub, reason = "only the module `internal` exports it")
+)]
 pub type BatchOwners = Vec<(Offset, Option<FencingToken>)>;
 
 pub(crate) async fn fetch(
