@@ -118,10 +118,11 @@ class Releases(unittest.TestCase):
                 shutil.copy(release / "defaults.yaml", chart / "values.yaml")
                 self.check(release, chart)
                 # Such an upgrade opens no new port.
+                had_registry = yaml.safe_load((release / "defaults.yaml").read_text())["kafka"].get("registry", False)
                 for values in "", TEAM:
-                    closed = yaml.safe_load(values) or {}
-                    closed.setdefault("kafka", {})["registry"] = False
-                    self.assertEqual(render(values, chart), render(json.dumps(closed)))
+                    expected = yaml.safe_load(values) or {}
+                    expected.setdefault("kafka", {})["registry"] = had_registry
+                    self.assertEqual(render(values, chart), render(json.dumps(expected)))
 
 
 class Files(unittest.TestCase):
