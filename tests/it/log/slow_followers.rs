@@ -210,19 +210,16 @@ async fn pipelined_records_keep_their_order() {
 #[tokio::test(flavor = "multi_thread")]
 async fn paused_followers_keep_their_leader() {
     const PAUSES: usize = 8;
+    const TIMEOUT: Duration = Duration::from_secs(30);
     let mut cluster = start(3).await;
     let client = cluster.client().await;
     let topic = name("orders");
     create(&client, &topic, 1, 3).await;
     let leadership = async || {
-        until(
-            "the partition has a leader",
-            Duration::from_millis(LONG_MS.into()),
-            async || {
-                let described = client.admin().describe_cluster().await.ok()?;
-                partition_of(&described, &topic, FIRST)?.leader
-            },
-        )
+        until("the partition has a leader", TIMEOUT, async || {
+            let described = client.admin().describe_cluster().await.ok()?;
+            partition_of(&described, &topic, FIRST)?.leader
+        })
         .await
     };
     let request = |timeout_ms| v1::ProduceRequest {
@@ -239,8 +236,13 @@ async fn paused_followers_keep_their_leader() {
         for follower in &followers {
             cluster.node_mut(*follower).pause();
         }
-        // The second request finds the lease expired.
-        leader.produce(request(LEASE_MS)).await.unwrap_err();
+        // The signal takes a moment to stop all threads of a process.
+        until(
+            "a write waits for longer than a lease",
+            TIMEOUT,
+            async || leader.produce(request(LEASE_MS)).await.err(),
+        )
+        .await;
         leader.produce(request(3 * SHORT_MS)).await.unwrap_err();
         for follower in &followers {
             cluster.node_mut(*follower).resume();
