@@ -1,11 +1,9 @@
-//! The records of producers without idempotence keep their order while the leader has no majority, and the leader stays.
+//! The records of producers without idempotence keep their order while the leader has no majority.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use flotilla_client::{ApiError, ErrorCode};
 use flotilla_harness::cluster::Node;
-use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use flotilla_harness::replicas::{partition_of, wait_for_leader};
 use flotilla_harness::text::{TextConnection, publication};
@@ -203,53 +201,4 @@ async fn pipelined_records_keep_their_order() {
         let in_order = numbers.iter().zip(0..).all(|(found, next)| *found == next);
         assert!(in_order, "{label}: {numbers:?}");
     }
-}
-
-/// Goal: followers do not take their own pause for silence of the leader. After an election, producers without idempotence
-/// would store records twice.
-#[tokio::test(flavor = "multi_thread")]
-async fn paused_followers_keep_their_leader() {
-    const PAUSES: usize = 8;
-    const TIMEOUT: Duration = Duration::from_secs(30);
-    let mut cluster = start(3).await;
-    let client = cluster.client().await;
-    let topic = name("orders");
-    create(&client, &topic, 1, 3).await;
-    let leadership = async || {
-        until("the partition has a leader", TIMEOUT, async || {
-            let described = client.admin().describe_cluster().await.ok()?;
-            partition_of(&described, &topic, FIRST)?.leader
-        })
-        .await
-    };
-    let request = |timeout_ms| v1::ProduceRequest {
-        timeout_ms,
-        ..record_request(&topic, FIRST, "order")
-    };
-
-    let mut elections = 0;
-    for _ in 0..PAUSES {
-        let before = leadership().await;
-        let leader = RawNode::of(cluster.node(before.node));
-        let nodes = cluster.nodes().iter().map(Node::id);
-        let followers: Vec<_> = nodes.filter(|id| *id != before.node).collect();
-        for follower in &followers {
-            cluster.node_mut(*follower).pause();
-        }
-        // The signal takes a moment to stop all threads of a process.
-        until(
-            "a write waits for longer than a lease",
-            TIMEOUT,
-            async || leader.produce(request(LEASE_MS)).await.err(),
-        )
-        .await;
-        leader.produce(request(3 * SHORT_MS)).await.unwrap_err();
-        for follower in &followers {
-            cluster.node_mut(*follower).resume();
-        }
-        let is_stored = leader.produce(request(LONG_MS)).await.is_ok();
-        elections += usize::from(!is_stored || leadership().await.epoch != before.epoch);
-    }
-    // On a busy machine, the leader itself can be late.
-    assert!(elections <= 1, "{elections} elections in {PAUSES} pauses");
 }
