@@ -176,7 +176,8 @@ fn proto_files_keep_the_released_definitions() {
 #[tokio::test(flavor = "multi_thread")]
 async fn openapi_document_keeps_the_released_definitions() {
     let cluster = Cluster::start(1).await;
-    let document = get(&cluster.nodes()[0].http_address(), "/openapi.json").await;
+    let address = cluster.nodes()[0].http_address();
+    let document = get(&address, "/openapi.json").await;
     let mut text = document.unwrap().text();
     // These schemas had names with which no client for Go compiled. Their titles have the released names.
     let schemas = serde_json::from_str::<Value>(&text).unwrap()["components"]["schemas"].take();
@@ -191,6 +192,8 @@ async fn openapi_document_keeps_the_released_definitions() {
         }
     }
     let mut current = listings::openapi(&serde_json::from_str(&text).unwrap());
+    // The address differs from run to run, so it must not be recorded.
+    assert!(current.remove(&format!("servers[] url = \"http://{address}\"")));
     // Groups and transactional ids no longer have a pattern, so every released one is still accepted.
     let patterns = current
         .iter()
