@@ -6,6 +6,7 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStderr, Command, Stdio};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use flotilla_net::{AllowedNetworks, OutboundClient};
@@ -29,7 +30,28 @@ pub struct Postgres {
     directory: TempDir,
     port: u16,
     settings: Vec<String>,
-    process: Option<Child>,
+    process: Option<Postmaster>,
+}
+
+/// The main process of a server.
+struct Postmaster {
+    process: Child,
+    /// Ends with the last process of the server, because all of them hold the pipe of the log.
+    log_reader: JoinHandle<()>,
+}
+
+impl Postmaster {
+    /// Waits until all processes have ended. One that still has the shared memory would prevent a new start.
+    fn kill(mut self) {
+        // A busy process would survive the main one for a while. One that is only starting ends by itself.
+        let children = children(self.process.id());
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+        for child in children {
+            let _ = kill_process(child, Signal::KILL);
+        }
+        let _ = self.log_reader.join();
+    }
 }
 
 impl Postgres {
@@ -106,17 +128,21 @@ impl Postgres {
         }
         let mut process = command.spawn().expect("PostgreSQL can be started");
         let log = process.stderr.take().expect("the log is a pipe");
-        self.process = Some(process);
         let is_standby = self.data().join("standby.signal").exists();
-        let ready = keep_log(
+        let (log_reader, ready) = keep_log(
             log,
             self.log_file(),
             if is_standby { STANDBY_READY } else { READY },
         );
+        self.process = Some(Postmaster {
+            process,
+            log_reader,
+        });
         let ready = tokio::time::timeout(START_TIMEOUT, ready).await;
         assert!(
             matches!(ready, Ok(Ok(()))),
-            "PostgreSQL does not accept connections"
+            "PostgreSQL does not accept connections: {:?}",
+            self.last_log_lines(3)
         );
     }
 
@@ -185,14 +211,8 @@ impl Postgres {
 
     /// Ends all processes of the server with SIGKILL.
     pub fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            // A busy process would survive the main one for a while, and prevent a new start.
-            let children = children(process.id());
-            let _ = process.kill();
-            let _ = process.wait();
-            for child in children {
-                let _ = kill_process(child, Signal::KILL);
-            }
+        if let Some(process) = self.process.take() {
+            process.kill();
             let _ = fs::remove_file(self.data().join("postmaster.pid"));
         }
     }
@@ -278,6 +298,12 @@ impl Postgres {
         self.directory.path().join("log")
     }
 
+    fn last_log_lines(&self, count: usize) -> String {
+        let log = fs::read_to_string(self.log_file()).unwrap_or_default();
+        let lines: Vec<_> = log.lines().collect();
+        lines[lines.len().saturating_sub(count)..].join("\n")
+    }
+
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new(programs().join(program));
         command
@@ -293,23 +319,28 @@ impl Postgres {
 impl Drop for Postgres {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let log = fs::read_to_string(self.log_file()).unwrap_or_default();
-            let tail: Vec<_> = log.lines().rev().take(20).collect();
-            let tail: Vec<_> = tail.into_iter().rev().collect();
-            eprintln!("the log of PostgreSQL ends with:\n{}", tail.join("\n"));
+            eprintln!(
+                "the log of PostgreSQL ends with:\n{}",
+                self.last_log_lines(20)
+            );
         }
         self.kill();
     }
 }
 
 /// Writes the log to a file. The receiver is notified when the server accepts connections.
-fn keep_log(log: ChildStderr, file: PathBuf, ready_line: &'static str) -> oneshot::Receiver<()> {
+fn keep_log(
+    log: ChildStderr,
+    file: PathBuf,
+    ready_line: &'static str,
+) -> (JoinHandle<()>, oneshot::Receiver<()>) {
     let (sender, ready) = oneshot::channel();
     let mut sender = Some(sender);
     let file = fs::File::options().create(true).append(true).open(file);
     let mut file = file.expect("the log can be written");
-    std::thread::spawn(move || {
-        for line in BufReader::new(log).lines().map_while(Result::ok) {
+    let reader = std::thread::spawn(move || {
+        for line in BufReader::new(log).split(b'\n').map_while(Result::ok) {
+            let line = String::from_utf8_lossy(&line);
             let _ = writeln!(file, "{line}");
             if line.contains(ready_line)
                 && let Some(sender) = sender.take()
@@ -318,7 +349,7 @@ fn keep_log(log: ChildStderr, file: PathBuf, ready_line: &'static str) -> onesho
             }
         }
     });
-    ready
+    (reader, ready)
 }
 
 /// Keeps the owners of the files.
