@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use flotilla_client::PartitionIndex;
 use flotilla_harness::cluster::{Cluster, ClusterOptions, Node};
 use flotilla_harness::condition::until;
 use flotilla_harness::http::{EventStream, HttpRequest, HttpResponse, ServerEvent, ask, get};
@@ -105,6 +106,34 @@ async fn records_are_read_from_any_position_through_any_node() {
         "value": "4", "headers": [{"key": "message-id", "value": null}],
     });
     assert_eq!(record, expected);
+}
+
+/// Goal: the deletion of records fails only those reads that ask for them by offset.
+#[tokio::test(flavor = "multi_thread")]
+async fn read_without_an_offset_outlasts_a_deletion() {
+    let cluster = Cluster::start(1).await;
+    let (node, client) = (&cluster.nodes()[0], cluster.client().await);
+    let (admin, topic) = (client.admin(), name("orders"));
+    create(&client, &topic, 2, 1).await;
+    for (value, query) in (0..40).zip(["", "?time=0"].iter().cycle()) {
+        publish(node, 1, value).await;
+        let deletion = admin.delete_records(&topic, PartitionIndex::new(1), None);
+        let reads = tokio::time::timeout(TIMEOUT, async {
+            loop {
+                let response = look(node, query).await;
+                assert_eq!(response.status, 200, "{query}: {}", response.text());
+                if offsets(&response).is_empty() {
+                    break;
+                }
+            }
+        });
+        let (deleted, read) = tokio::join!(deletion, reads);
+        deleted.unwrap();
+        read.unwrap();
+    }
+    for query in ["?offset=0-0.1-0", "?partition=1&offset=0"] {
+        assert_eq!(look(node, query).await.status, 416, "{query}");
+    }
 }
 
 /// Goal: invalid reads are refused with an error code.

@@ -211,6 +211,10 @@ impl Problem {
         self
     }
 
+    pub(crate) fn has_code(&self, code: ErrorCode) -> bool {
+        self.body.code == code.as_str()
+    }
+
     pub(crate) fn is_retryable(&self) -> bool {
         self.body.retryable
     }

@@ -7,11 +7,12 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::Response;
 use flotilla_client::{
-    Client, ClientError, FetchOptions, FetchedRecords, Offset, OffsetSpec, PartitionIndex,
-    TopicName,
+    Client, ClientError, ErrorCode, FetchOptions, FetchedRecords, Offset, OffsetSpec,
+    PartitionIndex, TopicName,
 };
 use flotilla_net::ConnectionHandle;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use utoipa::{IntoParams, ToSchema};
 
@@ -31,6 +32,8 @@ use crate::state::HttpState;
 const FETCH_RECORDS_MAX: usize = 10_000;
 const FETCH_RECORDS_DEFAULT: usize = 100;
 const FETCH_WAIT_MS_MAX: u64 = 30_000;
+/// How often a read without an offset begins again because its first records were deleted in the meantime.
+const RESTARTS_MAX: u32 = 8;
 
 /// The parameters of a read request.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -119,17 +122,65 @@ pub(crate) async fn fetch(
     let positions = query.take_positions();
     let is_of_one = query.partition.is_some() || query.offset.as_deref().is_some_and(is_offset);
     // Invalid parameters are refused before any request to the cluster.
-    let options = query.options(topic.clone())?;
+    let mut options = query.options(topic.clone())?;
     let is_of_all =
         positions.is_some() || (!is_of_one && client.partition_count(&topic).await? > 1);
+    let source = RecordSource {
+        closing,
+        client: &client,
+        decoder: decoder.as_ref(),
+        is_of_all,
+    };
+    // A reader that has a position must learn that it has missed records.
+    if positions.is_none()
+        && matches!(
+            options.start,
+            OffsetSpec::Earliest | OffsetSpec::Timestamp(_)
+        )
+    {
+        let deadline = Instant::now() + options.wait;
+        for _ in 0..RESTARTS_MAX {
+            match respond(source, options.clone(), None).await {
+                Err(problem) if problem.has_code(ErrorCode::OffsetOutOfRange) => {
+                    options.wait = deadline.saturating_duration_since(Instant::now());
+                }
+                response => return response,
+            }
+        }
+    }
+    respond(source, options, positions).await
+}
+
+/// How the records of a request are read.
+#[derive(Clone, Copy)]
+struct RecordSource<'a> {
+    closing: &'a CancellationToken,
+    client: &'a Client,
+    decoder: Option<&'a RecordDecoder>,
+    /// Whether all partitions are read.
+    is_of_all: bool,
+}
+
+async fn respond(
+    source: RecordSource<'_>,
+    options: FetchOptions,
+    positions: Option<Positions>,
+) -> Result<Response, Problem> {
+    let RecordSource {
+        closing,
+        client,
+        decoder,
+        is_of_all,
+    } = source;
+    let topic = options.topic.clone();
     let partition = if is_of_all { FIRST } else { options.partition };
     let read = async |options, positions| match is_of_all {
         true => {
             let (fetched, next) =
-                all_partitions::fetch(closing, &client, options, positions).await?;
+                all_partitions::fetch(closing, client, options, positions).await?;
             Ok::<_, Problem>((fetched, Some(next)))
         }
-        false => Ok((fetch_until(closing, &client, options).await?, None)),
+        false => Ok((fetch_until(closing, client, options).await?, None)),
     };
     let (mut fetched, mut next) = read(options.clone(), positions).await?;
     let connection = ConnectionHandle::current();
@@ -155,7 +206,7 @@ pub(crate) async fn fetch(
         }
     };
     let end = (!is_of_all).then_some(fetched.high_watermark);
-    let records = record_bodies(decoder.as_ref(), partition, &mut fetched, &mut next).await?;
+    let records = record_bodies(decoder, partition, &mut fetched, &mut next).await?;
     let body = serde_json::to_vec(&FetchedBody::new(
         &topic, partition, &fetched, records, next,
     ));
