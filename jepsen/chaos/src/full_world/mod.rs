@@ -209,7 +209,10 @@ fn possible_kinds(disks: DiskKind, options: &NodeOptions, node_count: usize) -> 
         FaultKind::ClockJump => options.clocks == Clocks::Own,
         FaultKind::CpuStarvation => Node::can_limit_cpu().is_ok(),
         FaultKind::PartialFailure => {
-            has_images && Disk::can_be_slow() && Node::can_limit_cpu().is_ok()
+            node_count >= REPLICAS
+                && has_images
+                && Disk::can_be_slow()
+                && Node::can_limit_cpu().is_ok()
         }
         FaultKind::DiskWiped
         | FaultKind::WipeThenRestart

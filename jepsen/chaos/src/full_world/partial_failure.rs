@@ -13,6 +13,7 @@ use futures::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::addresses;
+use super::restart::wait_for_redundancy;
 use super::site::Site;
 use crate::fault::FaultKind;
 
@@ -68,6 +69,8 @@ pub(super) async fn inject(
         Err(error) if error.code() != ErrorCode::TopicExists => return Err(error.into()),
         _ => {}
     }
+    // A node that is still recovering from the previous fault would use up the time limit with its start.
+    wait_for_redundancy(site).await?;
     let applied = impair(site, impairment, leader).await;
     let begun_at = Instant::now();
     let written = match &applied {
