@@ -112,8 +112,10 @@ async fn records_are_read_from_any_position_through_any_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn read_without_an_offset_outlasts_a_deletion() {
     let cluster = Cluster::start(1).await;
-    let (node, client) = (&cluster.nodes()[0], cluster.client().await);
-    let (admin, topic) = (client.admin(), name("orders"));
+    let node = &cluster.nodes()[0];
+    let client = cluster.client().await;
+    let admin = client.admin();
+    let topic = name("orders");
     create(&client, &topic, 2, 1).await;
     for (value, query) in (0..40).zip(["", "?time=0"].iter().cycle()) {
         publish(node, 1, value).await;
