@@ -1,14 +1,13 @@
-"""Writes results into the documentation: the tables of docs/benchmarks.md, the chart, and the headline of the README."""
+"""Writes results into the documentation: the tables of docs/benchmarks.md, and the headline of the README."""
 import re
 from pathlib import Path
 
-from . import chart, readings, tables
+from . import readings, tables
 from .comparison.tools import BENCHES
 from .readings import Results, are_level
 
 # The readings behind the published figures.
 PUBLISHED = BENCHES / "compare.json"
-CHART = BENCHES / "compare.svg"
 BEGIN, END = "<!-- Written by `make compare`. -->", "<!-- End of the written part. -->"
 HEADLINES = (
     ("java-1kib", "rate", "Throughput of Kafka's Java producer"),
@@ -23,9 +22,7 @@ def publish(files: list[Path], *, replaces_all: bool) -> None:
     merged = with_rows_replaced(published, readings.load(files))
     readings.save(merged, PUBLISHED)
     replace_part(BENCHES.parent / "docs/benchmarks.md", tables.render(merged))
-    if image := chart.render(merged):
-        CHART.write_text(image)
-        replace_part(BENCHES.parent / "README.md", headline(merged))
+    replace_part(BENCHES.parent / "README.md", headline(merged))
 
 
 def with_rows_replaced(published: Results, measured: Results) -> Results:
@@ -35,12 +32,14 @@ def with_rows_replaced(published: Results, measured: Results) -> Results:
 
 
 def headline(merged: Results) -> str:
-    lines = ["![Throughput and latency of Flotilla, Kafka and NATS JetStream](benches/compare.svg)", ""]
+    lines = []
     for row, figure, subject in HEADLINES:
         ours, theirs = (merged[row, system].spread(figure) if (row, system) in merged else None for system in ("flotilla", "kafka"))
         if ours and theirs:
             relation = "level with" if are_level(ours, theirs) else f"{ours.median / theirs.median:.2f} times"
             lines.append(f"- {subject}: {relation} that of {merged[row, 'kafka'].label}.")
+    if not lines:
+        return "No comparison with Kafka is published at present."
     lines += ["", "Three nodes of each system and the clients share one machine. Kafka has its defaults, and does not sync."]
     return "\n".join(lines)
 

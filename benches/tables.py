@@ -16,6 +16,8 @@ INTRODUCTIONS = {
 
 def render(results: Results) -> str:
     parts = [origins(results)]
+    if not any(series.column == "kafka" for series in results.values()):
+        parts.insert(0, "No comparison with Kafka is published at present.")
     for section in SECTIONS:
         if rows := [row for row in ROWS if row.section == section and series_of(results, row)]:
             parts += [f"### {section}", INTRODUCTIONS.get(section, ""), table(results, rows)]
