@@ -51,7 +51,7 @@ impl Sample {
         Self::unpack("level-2.tar.gz", "@2026-12-29 06:10:00")
     }
 
-    /// Release 0.3.0, at format level 3.
+    /// Release 7662a39, at format level 3.
     ///
     /// It has the same as level 2, and the queue `thumbnails`, subjects in three formats, a topic that validates Avro, and
     /// the sender of the scheduled message. Its connector writes Avro, and its newest recovery point is a patch.

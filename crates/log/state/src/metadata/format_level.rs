@@ -7,7 +7,7 @@ use crate::limits::NODE_REPLICAS_MAX;
 /// this version only when every node can read it. A release that adds a command, or a field that must not be lost,
 /// has the next level.
 ///
-/// Levels 0 to 2 are released and frozen. Any new command or field needs level 3.
+/// Levels 0 to 3 are released and frozen. Any new command or field needs level 4.
 ///
 /// | level | adds |
 /// |---|---|
