@@ -1,0 +1,221 @@
+"""A cluster with its network, its certificates and its keys."""
+
+import contextlib
+import http.client
+import secrets
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Self
+
+from . import refusals
+from .caller import BOOTSTRAP, Caller
+from .certificates import Certificates
+from .errors import DeploymentError, NodeError
+from .guardian import Guardian
+from .network import Loopback, Zones
+from .node import Node
+from .options import TEAM, Options
+from .waiting import TIMEOUT_SECONDS, wait_until
+
+TEAM_RESOURCES = ("topic", "group", "job", "service", "connector", "transaction", "secret", "subject")
+
+
+class Deployment:
+    """Creates hosts, certificates and settings, but starts no node. `close`, or the end of `with`, removes everything.
+
+    Data and logs are in a temporary directory. A given `directory` is used instead, and is kept.
+    """
+
+    def __init__(self, binary: Path, options: Options, directory: Path | None = None) -> None:
+        self.binary = binary.resolve()
+        self.options = options
+        self.nodes: list[Node] = []
+        with contextlib.ExitStack() as cleanup:
+            guardian = Guardian()
+            cleanup.callback(_dismiss, guardian)
+            self.directory = _create_directory(directory, guardian)
+            self.network = Zones(options.nodes, self.directory, guardian, cleanup) if options.zones else Loopback(guardian, cleanup)
+            self.clients = self.network.clients
+            if options.zones:
+                self.set_round_trip(options.round_trip_ms)
+            self.certificates = Certificates(self.directory / "certificates")
+            self.admin = self.caller(BOOTSTRAP)
+            self.team = self.caller(TEAM)
+            if options.auth:
+                self._save_key(BOOTSTRAP, self.clients.run([self.binary, "key", "generate"]))
+            self._create_initial_nodes()
+            self._cleanup = cleanup.pop_all()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        try:
+            self.close()
+        except NodeError as failures:
+            if error is None:
+                raise
+            if not isinstance(error, NodeError):
+                error.add_note(str(failures))
+
+    def close(self) -> None:
+        """Kills the nodes, and raises NodeError if one has ever panicked or exited unasked."""
+        with self._cleanup:
+            self.kill()
+            self.check()
+
+    def start(self, *nodes: Node) -> None:
+        """Starts these nodes, or else all that are down, and waits until all running nodes are ready."""
+        for node in nodes or [node for node in self.nodes if not node.process]:
+            node.start()
+        self.wait_until_ready()
+
+    def kill(self) -> None:
+        """Kills all nodes at the same moment: none sees another one fail."""
+        for node in self.nodes:
+            if node.process:
+                node.pause()
+        for node in self.nodes:
+            node.kill()
+
+    def add_node(self) -> Node:
+        """A node that joins the cluster when it is started. Only loopback has room for it."""
+        peers = ",".join(node.address("peer") for node in self.nodes)
+        node = self._create_node()
+        node.settings["cluster.join"] = peers
+        self._create_certificates()
+        return node
+
+    def set_up(self) -> None:
+        """Creates the team's key and rules in the running cluster, and verifies that other clients are refused."""
+        for node in self.nodes:
+            if self.options.tls:
+                refusals.verify_plaintext_is_refused(self.admin, node)
+            if self.options.auth:
+                refusals.verify_anonymous_is_refused(self.admin, node)
+        if self.options.auth:
+            self.create_key(TEAM)
+            rules = [f"key:{TEAM} all {kind}:{TEAM}.*" for kind in TEAM_RESOURCES]
+            self.admin.request("PATCH", "/v1/access/rules", {"grant": rules}).json()
+            self.wait_until("all nodes know the team", lambda: all(_succeeds(self.team, node, "/v1/topics") for node in self.nodes))
+            refusals.verify_team_is_confined(self.team)
+
+    def caller(self, name: str) -> Caller:
+        """The holder of a key that exists, or will. Without authentication, all callers are anonymous."""
+        ca_file = self.certificates.ca_file if self.options.tls else None
+        key_file = self._key_file(name) if self.options.auth else None
+        return Caller(name, self.binary, self.clients, self.nodes, ca_file, key_file)
+
+    def create_key(self, name: str) -> Caller:
+        """A caller without rules."""
+        self._save_key(name, self.admin.run("--timeout=60s", "key", "create", name))
+        return self.caller(name)
+
+    def set_round_trip(self, milliseconds: float) -> None:
+        if not isinstance(self.network, Zones):
+            raise DeploymentError("only zones have a delay")
+        self.network.set_round_trip(milliseconds)
+
+    def is_memory_limit_enforced(self) -> bool:
+        processes = [node.process for node in self.nodes if node.process]
+        return bool(processes) and all(process.cgroup for process in processes)
+
+    def failures(self) -> list[str]:
+        return [failure for node in self.nodes for failure in (*node.panics(), *node.exits())]
+
+    def check(self) -> None:
+        if failures := self.failures():
+            raise NodeError(failures)
+
+    def wait_until(self, description: str, condition: Callable[[], object], *, timeout: float = TIMEOUT_SECONDS, interval: float = 0.05) -> None:
+        """Fails at once if a node exits unasked."""
+
+        def holds() -> object:
+            if any(node.exits() for node in self.nodes):
+                self.check()
+            return condition()
+
+        wait_until(description, holds, timeout=timeout, interval=interval)
+
+    def wait_until_ready(self) -> None:
+        for node in self.nodes:
+            if node.process and not node.is_paused:
+                self._wait_for_node(node, node.process.log_tail)
+
+    def _wait_for_node(self, node: Node, log_tail: Callable[[], str]) -> None:
+        try:
+            self.wait_until(f"node {node.number} is ready", lambda: _succeeds(self.admin, node, "/readyz"))
+        except NodeError:
+            raise
+        except DeploymentError as error:
+            error.add_note(log_tail())
+            raise
+
+    def _create_initial_nodes(self) -> None:
+        for _ in range(self.options.nodes):
+            self._create_node()
+        members = ",".join(f"{node.number}={node.address('peer')}/{node.address('client')}" for node in self.nodes)
+        for node in self.nodes:
+            node.settings.setdefault("cluster.nodes", members)
+        self._create_certificates()
+
+    def _create_node(self) -> Node:
+        number = len(self.nodes) + 1
+        node = Node(number, self.binary, self.directory, self.network.host(number), self.network.node_ports(), self.options)
+        if self.options.zones:
+            node.settings["node.zone"] = f"zone-{number}"
+        if self.options.memory_bytes:
+            node.settings["node.memory_bytes_max"] = self.options.memory_bytes
+        if self.options.auth:
+            node.settings["auth.enabled"] = "on"
+            node.settings["auth.bootstrap_key_file"] = self._key_file(BOOTSTRAP)
+        if self.options.tls:
+            node.settings["tls.ca_file"] = self.certificates.ca_file
+            node.settings["tls.certificate_file"] = self.certificates.certificate_file(number)
+            node.settings["tls.key_file"] = self.certificates.key_file(number)
+        node.settings |= self.options.settings
+        self.nodes.append(node)
+        return node
+
+    def _create_certificates(self) -> None:
+        if self.options.tls:
+            self.certificates.create(self.binary, self.clients, len(self.nodes), (node.host.address for node in self.nodes))
+
+    def _key_file(self, name: str) -> Path:
+        return self.directory / f"{name}.key"
+
+    def _save_key(self, name: str, key: str) -> None:
+        self._key_file(name).touch(mode=0o600)
+        self._key_file(name).write_text(key.strip())
+
+
+@contextlib.contextmanager
+def running(binary: Path, options: Options, directory: Path | None = None) -> Iterator[Deployment]:
+    """A deployment whose nodes are ready, and whose team is set up."""
+    with Deployment(binary, options, directory) as deployment:
+        deployment.start()
+        deployment.set_up()
+        yield deployment
+
+
+def _create_directory(given: Path | None, guardian: Guardian) -> Path:
+    if given:
+        given.mkdir(parents=True, exist_ok=True)
+        return given.resolve()
+    directory = Path(tempfile.gettempdir(), f"flotilla-deployment-{secrets.token_hex(6)}")
+    guardian.remove_later(directory)
+    directory.mkdir(mode=0o700)
+    return directory
+
+
+def _dismiss(guardian: Guardian) -> None:
+    if not guardian.close():
+        raise DeploymentError("could not remove all files and cgroups of the deployment")
+
+
+def _succeeds(caller: Caller, node: Node, path: str) -> bool:
+    try:
+        return caller.request("GET", path, node=node, timeout=10).status == http.HTTPStatus.OK
+    except (OSError, http.client.HTTPException):
+        return False
