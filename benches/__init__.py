@@ -2,7 +2,8 @@
 
     rows -> turns -> readings (JSON) -> tables -> pages
               |
-              +- comparison: nodes of Flotilla, Kafka and NATS, and loads by their clients
+              +- sustained: long loads of Flotilla and Kafka
+              +- comparison: other loads of Flotilla, and their clients
               +- archive: loads of nodes with an archive in S3
               +- driver: loads that need the Rust client or the storage library, in src/
 """

@@ -8,13 +8,25 @@ import time
 from pathlib import Path
 from typing import Any
 
+from tests.deployment import DeploymentError
+
 from . import driver, pages, readings, tables, turns
 from .comparison import machine, tools
 from .comparison.options import Options
 from .comparison.processes import RunError, run
 from .comparison.session import SYSTEMS, Session
 from .readings import Origin, Results, Series
-from .rows import JOBS, PUSH, QUEUES, QUICK_ROWS, ROWS, SCHEMAS, Row
+from .rows import (
+    JOBS,
+    KAFKA_CLIENTS,
+    LOOPBACK,
+    PUSH,
+    QUEUES,
+    REFERENCE,
+    ROWS,
+    SCHEMAS,
+    Row,
+)
 
 PROGRAM = "python3 -m benches"
 USAGE = """%(prog)s [ROW...] [OPTION...] [-- OPTION OF THE LOAD DRIVER...]
@@ -23,12 +35,9 @@ USAGE = """%(prog)s [ROW...] [OPTION...] [-- OPTION OF THE LOAD DRIVER...]
        %(prog)s publish [--replace] FILE..."""
 PROFILES = ("dist", "release", "debug")
 BUILD_BINARY = Path(os.environ.get("CARGO_TARGET_DIR", tools.CACHE / "target")) / "release/flotilla"
-KAFKAS = {"kafka", "kafka-flush"}
 SIZES = {
     "runs": "runs of each system in each row, except for the rows of the load driver",
-    "seconds": "duration of a run at full speed",
-    "steady_seconds": "duration of a run at a fixed rate, after a second of warm-up",
-    "warm_up_seconds": "duration of the load that warms up Kafka's nodes",
+    "seconds": "duration of a short run",
     "pauses": "records after a pause in each run of `single`",
     "replay_megabytes": "data of `replay`, `kcat-replay` and `threads`",
     "cold_megabytes": "data of `cold-replay`",
@@ -54,8 +63,7 @@ SIZES = {
     "archive_quiet_partitions": "partitions of `archive-requests`",
     "archive_quiet_seconds": "time for which it counts requests without writes, and again with a few",
 }
-QUICK_SYSTEMS = ("flotilla", "kafka", "baseline", "build")
-QUICK_SIZES = {"runs": 2, "seconds": 1.5, "steady_seconds": 2.5, "warm_up_seconds": 12, "pauses": 3, "replay_megabytes": 300}
+QUICK_SIZES = {"runs": 1, "seconds": 1.5, "pauses": 3, "replay_megabytes": 300}
 
 
 def main() -> None:
@@ -71,7 +79,7 @@ def main() -> None:
                 publish(words)
             case words:
                 measure(parse_measurement(words))
-    except (RunError, OSError) as error:
+    except (RunError, DeploymentError, OSError) as error:
         sys.exit(str(error))
     except KeyboardInterrupt:
         sys.exit(130)
@@ -110,10 +118,9 @@ def parse_measurement(words: list[str]) -> argparse.Namespace:
     add("--baseline", type=Path, help="another binary to compare with, built with the same profile")
     add("--baseline-name", help="its name in the tables (default: the name of its directory)")
     add("--build-binary", type=Path, default=BUILD_BINARY, help="the binary of `make build`, for the group build (default: %(default)s)")
-    add("--karapace", type=Path, help="the program `karapace` of an installation, as the peer in the group schemas (default: none)")
     add("--driver", type=Path, help="the load driver flotilla-benches (default: it is built if a row needs it)")
     add("--systems", help=f"with commas (default: all): {', '.join(SYSTEMS)}")
-    add("--quick", action="store_true", help="short runs, by default of the main rows with Flotilla and Kafka; never published")
+    add("--quick", action="store_true", help="only show that the rows run; the figures are not valid")
     add("--publish", action="store_true", help="write the results into the documentation if no run fails")
     add("--output", type=Path, help="the file for the readings, which is written after each run (default: in benches/results)")
     add("--data-dir", type=Path, default=tools.CACHE, help="a directory on the disk to measure (default: %(default)s)")
@@ -127,6 +134,8 @@ def parse_measurement(words: list[str]) -> argparse.Namespace:
 
 def measure(arguments: argparse.Namespace) -> None:
     rows = selected_rows(arguments)
+    if arguments.publish and (arguments.quick or not all(row.is_publishable for row in rows)):
+        sys.exit("--publish cannot be used with --quick or with rows of short runs: see benches/README.md")
     options = options_of(arguments)
     output = arguments.output or tools.BENCHES / "results" / time.strftime("%Y%m%d-%H%M%S.json")
     commit = arguments.commit or run("git", "describe", "--always", "--dirty", "--exclude=*", directory=tools.BENCHES).strip()
@@ -142,28 +151,23 @@ def measure(arguments: argparse.Namespace) -> None:
         readings.save(measured, output)
 
     with Session(options, arguments.data_dir) as session:
-        origin = Origin(commit, profile, machine.describe(session.directory), time.strftime("%F"))
+        origin = Origin(commit, profile, machine.describe(session.directory), time.strftime("%F"), options.is_quick)
         print(f"the readings are saved in {output}", file=sys.stderr)
         for at, row in enumerate(rows):
             session.keep_only({column for later in rows[at:] for column in later.columns if later.shares_clusters})
-            # This warms up the clients too, so it must precede the turn of the first system.
-            if row.name != "memory" and KAFKAS & set(row.columns):
-                session.kafka_protocol("kafka")
             turns.measure(session, row, origin, on_reading)
     print(tables.render(measured))
     if failed := [f"{series.row} of {series.label}" for series in measured.values() if series.error]:
         sys.exit(f"failed: {', '.join(failed)}")
-    if arguments.publish and not arguments.quick:
+    if arguments.publish:
         pages.publish([output], replaces_all=False)
 
 
 def with_programs(options: Options, rows: list[Row], profile: str) -> Options:
     """Builds or finds all programs of the rows. A missing one should end the command now, and not after many minutes."""
     columns = {column for row in rows for column in row.columns}
-    if columns & KAFKAS:
+    if any(row.section in (REFERENCE, LOOPBACK, KAFKA_CLIENTS, QUEUES) for row in rows):
         tools.java()
-    if "nats" in columns:
-        tools.nats()
     if "floor" in columns:
         tools.floor()
     if any(row.section in (QUEUES, JOBS, PUSH) for row in rows):
@@ -173,7 +177,7 @@ def with_programs(options: Options, rows: list[Row], profile: str) -> Options:
     if any(row.name == "single" for row in rows):
         tools.python()
     if "build" in columns and not (options.build and options.build.exists() and options.build != options.binary):
-        sys.exit(f"the group build compares {options.build} with another binary: run `make build`, then `make compare BENCH_ARGS=build`")
+        sys.exit(f"the group build compares {options.build} with another binary: run `make build`, and choose the other with --binary")
     if any(row.is_driven for row in rows) and not options.driver:
         return dataclasses.replace(options, driver=driver.build("dist" if profile == "dist" else "release"))
     return options
@@ -188,23 +192,19 @@ def options_of(arguments: argparse.Namespace) -> Options:
     sizes: dict[str, Any] = (QUICK_SIZES if arguments.quick else {}) | given
     return Options(arguments.binary.resolve(strict=True), baseline, name, build=arguments.build_binary.resolve(),
                    driver=arguments.driver and arguments.driver.resolve(strict=True), driver_options=arguments.driver_options,
-                   karapace=arguments.karapace and arguments.karapace.resolve(strict=True), is_quick=arguments.quick, **sizes)
+                   is_quick=arguments.quick, **sizes)
 
 
 def selected_rows(arguments: argparse.Namespace) -> list[Row]:
     """The rows have only the columns of the selected systems."""
-    names = set(arguments.rows or (QUICK_ROWS if arguments.quick else ["headline"]))
-    systems = set(arguments.systems.split(",") if arguments.systems else QUICK_SYSTEMS if arguments.quick else SYSTEMS)
+    names = set(arguments.rows or ["headline"])
+    systems = set(arguments.systems.split(",") if arguments.systems else SYSTEMS)
     if unknown := (names - {name for row in ROWS for name in (row.name, row.group)}) | (systems - set(SYSTEMS)):
         sys.exit(f"unknown rows or systems: {', '.join(sorted(unknown))}; `list` prints the rows, and `--help` the systems")
     if not arguments.baseline:
         if arguments.systems and "baseline" in systems:
             sys.exit("the system baseline needs --baseline")
         systems.discard("baseline")
-    if not arguments.karapace:
-        if arguments.systems and "karapace" in systems:
-            sys.exit("the system karapace needs --karapace")
-        systems.discard("karapace")
     rows = [dataclasses.replace(row, columns=tuple(column for column in row.columns if column in systems or column not in SYSTEMS))
             for row in ROWS if names & {row.name, row.group}]
     if not any(row.columns for row in rows):

@@ -3,26 +3,44 @@ import re
 from pathlib import Path
 
 from . import readings, tables
+from .comparison.processes import RunError
 from .comparison.tools import BENCHES
-from .readings import Results, are_level
+from .readings import Results
+from .rows import ROWS
 
 # The readings behind the published figures.
 PUBLISHED = BENCHES / "compare.json"
 BEGIN, END = "<!-- Written by `make compare`. -->", "<!-- End of the written part. -->"
+NO_COMPARISON = "No comparison with Kafka is published at present."
+# Row, figure and caption.
 HEADLINES = (
-    ("java-1kib", "rate", "Throughput of Kafka's Java producer"),
-    ("kcat-replay", "rate", "Throughput of a replay by librdkafka"),
-    ("steady-20k", "p99", "p99 latency at 20,000 records per second"),
-    ("single", "p50", "Latency of one record at a time"),
+    ("keyed-full", "rate", "Full speed, 12 partitions: records/s"),
+    ("keyed-full", "cpu", "CPU per record, µs"),
+    ("keyed-full", "written", "bytes written to the disk per byte"),
+    ("keyed-10k", "p50", "10,000 records/s, 100 partitions: p50, ms"),
+    ("keyed-10k", "p99", "p99, ms"),
+    ("keyed-10k", "cpu", "CPU per record, µs"),
+    ("keyed-10k", "written", "bytes written to the disk per byte"),
 )
+HEADLINE_CONDITIONS = """Ten Java producers write records of 1 KiB with keys. Three nodes are 2 ms apart, with TLS and authentication, and share one machine with
+the clients. Each system is measured after minutes of the same load. Flotilla syncs before it acknowledges, and Kafka does not."""
 
 
 def publish(files: list[Path], *, replaces_all: bool) -> None:
     published = {} if replaces_all or not PUBLISHED.exists() else readings.load([PUBLISHED])
     merged = with_rows_replaced(published, readings.load(files))
+    check_publishable(merged)
     readings.save(merged, PUBLISHED)
-    replace_part(BENCHES.parent / "docs/benchmarks.md", tables.render(merged))
+    has_kafka = any(series.column == "kafka" for series in merged.values())
+    replace_part(BENCHES.parent / "docs/benchmarks.md", ("" if has_kafka else f"{NO_COMPARISON}\n\n") + tables.render(merged))
     replace_part(BENCHES.parent / "README.md", headline(merged))
+
+
+def check_publishable(results: Results) -> None:
+    allowed = {(row.name, column) for row in ROWS if row.is_publishable for column in row.columns}
+    for key, series in results.items():
+        if key not in allowed or series.origin.is_quick:
+            raise RunError(f"`{series.row}` of {series.label} cannot be published: its runs are too short, or the row no longer exists")
 
 
 def with_rows_replaced(published: Results, measured: Results) -> Results:
@@ -31,17 +49,15 @@ def with_rows_replaced(published: Results, measured: Results) -> Results:
     return measured | {key: series for key, series in published.items() if series.row not in rows}
 
 
-def headline(merged: Results) -> str:
+def headline(results: Results) -> str:
     lines = []
-    for row, figure, subject in HEADLINES:
-        ours, theirs = (merged[row, system].spread(figure) if (row, system) in merged else None for system in ("flotilla", "kafka"))
-        if ours and theirs:
-            relation = "level with" if are_level(ours, theirs) else f"{ours.median / theirs.median:.2f} times"
-            lines.append(f"- {subject}: {relation} that of {merged[row, 'kafka'].label}.")
+    for row, figure, caption in HEADLINES:
+        if (ours := results.get((row, "flotilla"))) and (theirs := results.get((row, "kafka"))):
+            header = f"| | {ours.label} | {theirs.label} |"
+            lines.append(f"| {caption} | {tables.median_cell(ours, figure)} | {tables.median_cell(theirs, figure)} |")
     if not lines:
-        return "No comparison with Kafka is published at present."
-    lines += ["", "Three nodes of each system and the clients share one machine. Kafka has its defaults, and does not sync."]
-    return "\n".join(lines)
+        return NO_COMPARISON
+    return "\n".join([HEADLINE_CONDITIONS, "", header, "|---|---|---|", *lines])
 
 
 def replace_part(page: Path, text: str) -> None:

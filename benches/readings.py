@@ -16,6 +16,7 @@ class Origin:
     profile: str
     machine: str
     date: str
+    is_quick: bool = False
 
 
 class Spread(NamedTuple):
@@ -42,6 +43,10 @@ class Series:
 
     def values(self, figure: str) -> list[float]:
         return [reading[figure] for reading in self.readings if figure in reading]
+
+    def unsettled_runs(self) -> int:
+        """Those of a sustained load whose warm-up has ended at its time limit."""
+        return round(sum(self.values("unsettled")))
 
     def spread(self, figure: str) -> Spread | None:
         """The runs before a failure do not count, as they would flatter the system."""

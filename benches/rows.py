@@ -7,20 +7,24 @@ from . import driver
 from .archive import large, produce, quiet
 from .comparison import jobs, large_loads, loads, queues, schemas, topics, validation
 from .comparison.session import Session
+from .sustained import run as sustained
+from .sustained.clients import Keyed, ProducerPerformance
+from .sustained.systems import Placement
 
-# A figure of all runs together.
-WORST_TO_BEST = "p99_worst_to_best"
 FIGURES = {
     "rate": "records/s",
     "p50": "acknowledged, p50, ms",
     "p99": "acknowledged, p99, ms",
-    WORST_TO_BEST: "acknowledged, p99, the worst run to the best",
     "p999": "acknowledged, p99.9, ms",
     "read_p50": "consumed, p50, ms",
     "read_p99": "consumed, p99, ms",
     "read_p999": "consumed, p99.9, ms",
     "paused_p50": "after a pause of 0.4 s, p50, ms",
     "cpu": "CPU per record, µs",
+    "written": "bytes written to the disk per byte of a replica",
+    "warm_up": "warm-up, s",
+    "measured": "measurement, s",
+    "stored": "most data on the disks, GB",
     "memory": "memory of a node, MB",
     "reads": "reads/s",
     "read_cpu": "CPU per read, µs",
@@ -85,10 +89,14 @@ FIGURES = {
     "join_to_share": "bytes that a fourth node copies, to its local share",
     "restored": "restore, until the first read and write, s",
 }
+# These describe a run, so they have no ratio.
+RUN_FACTS = ("warm_up", "measured", "stored")
 
+REFERENCE = "Sustained loads on the reference deployment"
+LOOPBACK = "Sustained load on loopback"
 KAFKA_CLIENTS = "Kafka's clients"
-OWN_CLIENTS = "Own clients, one partition or stream"
-QUEUES = "Queues, one partition or stream"
+OWN_CLIENTS = "Own clients, one partition"
+QUEUES = "Queues, one partition"
 JOBS = "Queues under faults"
 PUSH = "Push delivery"
 SCHEMAS = "Schema registry"
@@ -98,7 +106,7 @@ THREADS = "Busiest threads"
 ARCHIVE = "Archive"
 DRIVEN = "Availability, storage and features"
 BUILDS = "The binary of `make build`"
-SECTIONS = (KAFKA_CLIENTS, OWN_CLIENTS, QUEUES, JOBS, PUSH, SCHEMAS, LARGE, SCALING, THREADS, ARCHIVE, DRIVEN, BUILDS)
+SECTIONS = (REFERENCE, LOOPBACK, KAFKA_CLIENTS, OWN_CLIENTS, QUEUES, JOBS, PUSH, SCHEMAS, LARGE, SCALING, THREADS, ARCHIVE, DRIVEN, BUILDS)
 
 
 @dataclass(frozen=True)
@@ -113,7 +121,7 @@ class Row:
     # Those that are shown. Empty means all.
     figures: tuple[str, ...] = ()
     # The set of rows that it belongs to.
-    group: str = "headline"
+    group: str = "short"
 
     @property
     def is_driven(self) -> bool:
@@ -125,41 +133,44 @@ class Row:
         """Whether it uses the nodes of the previous row."""
         return self.section in (KAFKA_CLIENTS, OWN_CLIENTS, QUEUES, BUILDS)
 
+    @property
+    def is_publishable(self) -> bool:
+        """Runs of a few seconds end before the journal is full. They can compare two builds, but overstate what a cluster sustains."""
+        return not self.shares_clusters
+
 
 def driven(name: str, title: str, group: str) -> Row:
     return Row(name, DRIVEN, title, partial(driver.scenario, name), ("flotilla",), group=group)
 
 
-BOTH = ("flotilla", "kafka")
-KAFKA_PROTOCOL = (*BOTH, "kafka-flush", "baseline")
-ALL = (*BOTH, "kafka-flush", "nats", "baseline")
-OWN = ("flotilla", "nats", "baseline")
+WITH_KAFKA = ("flotilla", "kafka", "baseline")
+OWN = ("flotilla", "baseline")
 BOTH_BUILDS = ("flotilla", "build")
 THROUGHPUT = ("rate", "cpu")
-LATENCY = ("p50", "p99", WORST_TO_BEST, "p999", "read_p50", "read_p99", "read_p999", "cpu", "memory")
+SUSTAINED = ("cpu", "written", "memory", *RUN_FACTS)
 ACCEPTED = ("rate", "batch", "cpu")
 SCALES = tuple(large_loads.FACTORS)
 
-# Memory comes first, while the nodes are new. The loads with many requests follow, because they warm up Kafka further.
+# The sustained loads come first, while no other nodes run. Memory follows, while the shared nodes are new.
 ROWS = (
-    Row("memory", KAFKA_CLIENTS, "New cluster", loads.new_node_memory, (*BOTH, "nats", "baseline")),
-    Row("java-1kib", KAFKA_CLIENTS, "`ProducerPerformance`, 1 KiB", partial(loads.producer_performance, 1024), KAFKA_PROTOCOL,
-        THROUGHPUT),
-    Row("java-128b", KAFKA_CLIENTS, "`ProducerPerformance`, 128 B", partial(loads.producer_performance, 128), KAFKA_PROTOCOL,
-        THROUGHPUT),
-    Row("kcat-produce", KAFKA_CLIENTS, "`kcat`, produce 1 KiB", loads.kcat_produce, (*BOTH, "baseline"), THROUGHPUT),
-    Row("kcat-replay", KAFKA_CLIENTS, "`kcat`, replay of {replay_megabytes:,} MB", loads.kcat_replay, (*BOTH, "baseline"), THROUGHPUT),
-    Row("steady-20k", KAFKA_CLIENTS, "20,000 records/s of 1 KiB", partial(loads.steady, 20_000), ALL, LATENCY),
-    Row("steady-2k", KAFKA_CLIENTS, "2,000 records/s of 1 KiB", partial(loads.steady, 2_000), ALL, LATENCY),
-    Row("single", KAFKA_CLIENTS, "librdkafka, one record at a time", partial(loads.or_floor, loads.single),
-        (*KAFKA_PROTOCOL, "floor"), ("p50", "p99", "paused_p50", "cpu")),
+    Row("keyed-full", REFERENCE, "Java, 1 KiB with keys, 12 partitions, 4,096 in flight",
+        partial(sustained.readings, Placement.REFERENCE, Keyed(partitions=12)), WITH_KAFKA, ("rate", "p99", *SUSTAINED), "headline"),
+    Row("keyed-10k", REFERENCE, "Java, 1 KiB with keys, 100 partitions, 10,000 records/s and a consumer",
+        partial(sustained.readings, Placement.REFERENCE, Keyed(partitions=100, rate=10_000)), WITH_KAFKA,
+        ("rate", "p50", "p99", "p999", "read_p50", "read_p99", "read_p999", *SUSTAINED), "headline"),
+    Row("java-1kib", LOOPBACK, "`ProducerPerformance`, 1 KiB, 12 partitions",
+        partial(sustained.readings, Placement.LOOPBACK, ProducerPerformance(partitions=12)), WITH_KAFKA, ("rate", *SUSTAINED), "loopback"),
+    Row("memory", KAFKA_CLIENTS, "New cluster", loads.new_node_memory, OWN),
+    Row("kcat-produce", KAFKA_CLIENTS, "`kcat`, produce 1 KiB", loads.kcat_produce, OWN, THROUGHPUT),
+    Row("kcat-replay", KAFKA_CLIENTS, "`kcat`, replay of {replay_megabytes:,} MB", loads.kcat_replay, OWN, THROUGHPUT),
+    Row("single", KAFKA_CLIENTS, "librdkafka, one record at a time", partial(loads.or_floor, loads.single), (*OWN, "floor"),
+        ("p50", "p99", "paused_p50", "cpu")),
     Row("transactions-1", KAFKA_CLIENTS, "Java, transactions of 10 records in 3 partitions, 1 producer", partial(loads.transactions, 1),
-        KAFKA_PROTOCOL, group="transactions"),
-    Row("transactions-16", KAFKA_CLIENTS, "The same with 16 producers", partial(loads.transactions, 16), KAFKA_PROTOCOL,
-        group="transactions"),
+        OWN, group="transactions"),
+    Row("transactions-16", KAFKA_CLIENTS, "The same with 16 producers", partial(loads.transactions, 16), OWN, group="transactions"),
     Row("group-restarts", KAFKA_CLIENTS, "50 members of a group restart in turn, 10,000 records/s are possible", loads.group_restarts,
-        BOTH, group="faults"),
-    Row("leader-killed", KAFKA_CLIENTS, "Java, the leader is killed", loads.leader_killed, BOTH, group="faults"),
+        OWN, group="faults"),
+    Row("leader-killed", KAFKA_CLIENTS, "Java, the leader is killed", loads.leader_killed, OWN, group="faults"),
     Row("produce-1kib", OWN_CLIENTS, "Produce 1 KiB, 4,096 in flight", partial(loads.own_produce, 1024, 4_096), (*OWN, "no-sync"),
         THROUGHPUT),
     Row("produce-128b", OWN_CLIENTS, "Produce 128 B, 16,384 in flight", partial(loads.own_produce, 128, 16_384), OWN, THROUGHPUT),
@@ -172,23 +183,23 @@ ROWS = (
     Row("build-one-at-a-time", BUILDS, "One record of 1 KiB at a time", partial(loads.own_produce, 1024, 1), BOTH_BUILDS,
         ("p50", "p99", "cpu"), "build"),
     Row("share-500", QUEUES, "Java's share consumer, 4 workers, 500 records at a time", partial(queues.share_group, 4, 500),
-        (*BOTH, "baseline"), (*ACCEPTED, "unconfirmed"), "queues"),
+        OWN, (*ACCEPTED, "unconfirmed"), "queues"),
     Row("share-1", QUEUES, "Java's share consumer, 16 workers, one record at a time", partial(queues.share_group, 16, 1),
-        ("flotilla", "kafka-flush", "baseline"), (*ACCEPTED, "unconfirmed"), "queues"),
-    Row("share-failover", QUEUES, "Java's share consumer, the node that delivers is killed", queues.share_failover, BOTH, group="queues"),
+        OWN, (*ACCEPTED, "unconfirmed"), "queues"),
+    Row("share-failover", QUEUES, "Java's share consumer, the node that delivers is killed", queues.share_failover, OWN, group="queues"),
     Row("pull-500", QUEUES, "Go, 4 workers, 500 records at a time", partial(queues.own_workers, 4, 500), OWN, ACCEPTED, "queues"),
     Row("pull-1", QUEUES, "Go, 16 workers, one record at a time", partial(queues.own_workers, 16, 1), OWN, ACCEPTED, "queues"),
     Row("validated-avro", KAFKA_CLIENTS, "Java, orders in Avro, of which Flotilla validates every byte", validation.validated_produce,
-        BOTH, THROUGHPUT, "schemas"),
-    Row("create-1", KAFKA_CLIENTS, "Create a topic with 4 partitions", partial(topics.creation, 1), BOTH, group="topics"),
-    Row("create-100", KAFKA_CLIENTS, "Create 100 such topics in one request", partial(topics.creation, 100), BOTH, group="topics"),
+        OWN, THROUGHPUT, "schemas"),
+    Row("create-1", KAFKA_CLIENTS, "Create a topic with 4 partitions", partial(topics.creation, 1), OWN, group="topics"),
+    Row("create-100", KAFKA_CLIENTS, "Create 100 such topics in one request", partial(topics.creation, 100), OWN, group="topics"),
     Row("keyed-jobs", JOBS, "16 workers take {jobs:,} jobs in the order of their keys, while nodes and workers are killed",
         jobs.keyed_jobs, ("flotilla",), group="jobs"),
     Row("held-record", JOBS, "One record is held for {hold_seconds:,} s, with {jobs:,} behind it", jobs.held_record, ("flotilla",),
         group="jobs"),
     Row("push-rate", PUSH, "Push {push_records:,} records of 1 KiB to one endpoint", queues.push_rate, ("flotilla", "baseline"),
         THROUGHPUT, "features"),
-    Row("schema-reads", SCHEMAS, "Read schemas by id from one node, on 16 connections", schemas.reads_by_id, ("flotilla", "karapace"),
+    Row("schema-reads", SCHEMAS, "Read schemas by id from one node, on 16 connections", schemas.reads_by_id, ("flotilla",),
         ("reads", "read_cpu", "memory"), "schemas"),
     Row("cold-replay", LARGE, "Replay of {cold_megabytes:,} MB from a cold page cache", large_loads.cold_replay, ("flotilla",),
         ("cold", "fio", "to_fio", "from_disk", "cpu", "cold_beside", "quiet_p99", "beside_p99"), "large"),
@@ -222,4 +233,3 @@ ROWS = (
     driven("capture-comparison", "Load of an automatic comparison on PostgreSQL", "postgres"),
     driven("capture-idle", "Log that PostgreSQL keeps for an idle database", "postgres"),
 )
-QUICK_ROWS = ("memory", "java-1kib", "kcat-replay", "steady-20k", "steady-2k", "single")

@@ -3,10 +3,23 @@ from collections.abc import Iterable
 
 from .comparison.session import QUIET_CORES, SYSTEMS
 from .readings import Results, Series, are_level, number
-from .rows import BUILDS, FIGURES, ROWS, SCALING, SECTIONS, THREADS, WORST_TO_BEST, Row
+from .rows import (
+    BUILDS,
+    FIGURES,
+    LOOPBACK,
+    REFERENCE,
+    ROWS,
+    RUN_FACTS,
+    SCALING,
+    SECTIONS,
+    THREADS,
+    Row,
+)
 
 STEAL_MIN = 0.01
 INTRODUCTIONS = {
+    REFERENCE: "Three hosts are 2 ms apart, and the clients are on a fourth. Both systems use TLS, authentication and access rules.",
+    LOOPBACK: "Without delay, TLS or authentication. The records have no keys, so the batches are full.",
     BUILDS: "`make build` takes less time than the build of a release, because it optimises less. Both binaries have the same source.",
     SCALING: "Here, a bold number is the tenfold figure divided by the other. A cost per record or partition is linear if it is about 1.",
     THREADS: "The share of the busiest thread of each name, on the busiest node. A thread with 25 % would be the limit on a node with "
@@ -16,8 +29,8 @@ INTRODUCTIONS = {
 
 def render(results: Results) -> str:
     parts = [origins(results)]
-    if not any(series.column == "kafka" for series in results.values()):
-        parts.insert(0, "No comparison with Kafka is published at present.")
+    if any(series.origin.is_quick for series in results.values()):
+        parts.insert(0, "**NOT VALID: these figures are from quick runs.**")
     for section in SECTIONS:
         if rows := [row for row in ROWS if row.section == section and series_of(results, row)]:
             parts += [f"### {section}", INTRODUCTIONS.get(section, ""), table(results, rows)]
@@ -68,16 +81,22 @@ def table(results: Results, rows: list[Row]) -> str:
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
 
+def median_cell(series: Series, figure: str) -> str:
+    if not (spread := series.spread(figure)):
+        return "failed"
+    return number(spread.median) + (" (not settled)" if series.unsettled_runs() else "")
+
+
 def cell(results: Results, row: Row, column: str, figure: str) -> str:
     series = results.get((row.name, column))
-    if figure == WORST_TO_BEST and series and (p99 := series.spread("p99")):
-        return number(p99.greatest / p99.least) if len(series.readings) > 1 else ""
     if not series or not (spread := series.spread(figure)):
         return "failed" if series and series.error else ""
     median, least, greatest = spread
     text = number(median) + (f" ({number(least)} to {number(greatest)})" if len(series.values(figure)) > 1 else "")
+    if figure in ("rate", "warm_up") and (unsettled := series.unsettled_runs()):
+        text += f", not settled in {unsettled} of {len(series.readings)} runs"
     first = results.get((row.name, row.columns[0]))
-    if row.section == THREADS or series is first or not first or not (reference := first.spread(figure)):
+    if row.section == THREADS or figure in RUN_FACTS or series is first or not first or not (reference := first.spread(figure)):
         return text
     dividend, divisor = (median, reference.median) if row.section == SCALING else (reference.median, median)
     if not divisor:

@@ -7,6 +7,8 @@ import sys
 import time
 from collections.abc import Callable
 
+from tests.deployment import DeploymentError
+
 from .comparison import machine
 from .comparison.processes import RunError
 from .comparison.session import Session
@@ -33,7 +35,7 @@ def measure(session: Session, row: Row, origin: Origin, on_reading: Callable[[Se
                     if (reading := next(readings, None)) is None:
                         active.remove((series, readings))
                         continue
-                except (RunError, OSError) as error:
+                except (RunError, DeploymentError, OSError) as error:
                     series.error = str(error)
                     progress = f"FAILED: {error}"
                 else:

@@ -1,5 +1,5 @@
-"""The systems that are measured, and their loads.
+"""Loads that compare builds and sizes of Flotilla.
 
     loads, large_loads, topics, queues, jobs -> the official clients, as child processes
-        +- session -> flotilla, kafka, nats: the nodes, as child processes on loopback
+        +- session -> flotilla: the nodes, as child processes on loopback
 """

@@ -197,7 +197,6 @@ def scale_consumers(session: Session, column: str) -> Readings:
 def threads(session: Session, column: str) -> Readings:
     """For each name of threads, the share of its busiest thread in the CPU time of the busiest node."""
     cluster, count = session.cluster("flotilla"), records_in(session.options.replay_megabytes)
-    assert isinstance(cluster, Flotilla)
     while True:
         with cluster.topic(PARTITIONS) as topic:
             if column == "replay":

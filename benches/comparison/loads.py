@@ -1,17 +1,14 @@
-"""The loads of the comparison. Each prepares and warms up one system, and then yields a reading whenever it is its turn."""
+"""Short loads that compare builds of Flotilla. Each prepares its nodes, and then yields a reading whenever it is its turn."""
 import itertools
 import math
 import os
-import re
 import time
 from collections.abc import Callable, Generator, Iterable
 from pathlib import Path
 
 from . import machine, tools
-from .cluster import Cluster
 from .flotilla import Flotilla
-from .nats import Nats
-from .processes import Client, Reading, RunError, parse_reading, run
+from .processes import Client, Reading, parse_reading, run
 from .session import Session
 
 Readings = Generator[Reading, None, None]
@@ -21,8 +18,6 @@ RECORD_BYTES = 1024
 # Limits the disk space of a run that lasts for a given time.
 RUN_BYTES_MAX = 1_500_000_000
 KCAT_FILE_RECORDS = 100_000
-# A replay takes less than a second, and Kafka needs several to compile its path.
-KCAT_WARM_UP_REPLAYS = 6
 # With its default queue, librdkafka pauses for a second whenever it has 64 MB.
 KCAT_QUEUE = ("-X", "queued.max.messages.kbytes=1000000", "-X", "queued.min.messages=1000000")
 # As in kafka/Transactions.java.
@@ -41,31 +36,11 @@ def new_node_memory(session: Session, system: str) -> Readings:
         yield {"memory": machine.memory_mb(pid)}
 
 
-def steady(rate: int, session: Session, system: str) -> Readings:
-    cluster = session.cluster(system) if system == "nats" else session.kafka_protocol(system)
-
-    def measure(seconds: float) -> Reading:
-        count = int(rate * seconds)
-        with cluster.topic(PARTITIONS, flushes=system == "kafka-flush") as topic:
-            session.settle()
-            if isinstance(cluster, Nats):
-                with Client(*cluster.command("steady", topic, rate, rate, count)) as client:
-                    return follow(cluster, count, client.lines())
-            addresses = session.kafka_protocol(system).kafka_addresses
-            return follow(cluster, count, session.java.lines("steady", addresses, topic, rate, rate, count))
-
-    if system != "nats":
-        # Without Kafka, nothing has warmed up the JVM of the clients.
-        measure(session.options.steady_seconds / 5 if session.is_kafka_warm else session.options.warm_up_seconds / 3)
-    while True:
-        yield measure(session.options.steady_seconds)
-
-
 def single(session: Session, system: str) -> Readings:
-    cluster, count, pauses = session.kafka_protocol(system), int(400 * session.options.seconds), session.options.pauses
+    cluster, count, pauses = session.cluster(system), int(400 * session.options.seconds), session.options.pauses
     program = tools.python(), tools.BENCHES / "kafka/single.py"
     for warm_up in itertools.chain([3 * count], itertools.repeat(count // 5)):
-        with cluster.topic(1, flushes=system == "kafka-flush") as topic:
+        with cluster.topic(1) as topic:
             session.settle()
             with Client(*program, cluster.kafka_addresses, topic, warm_up, count, pauses) as client:
                 reading = follow(cluster, count, client.lines())
@@ -91,26 +66,8 @@ def floor(session: Session) -> Readings:
             yield measure()
 
 
-def producer_performance(size: int, session: Session, system: str) -> Readings:
-    cluster = session.kafka_protocol(system)
-
-    def produce(topic: str, count: int) -> Reading:
-        printed = session.java.run("performance", cluster.kafka_addresses, topic, count, size)
-        if not (rates := re.findall(rf"^{count} records sent, ([\d.]+)", printed, re.MULTILINE)):
-            raise RunError(f"ProducerPerformance has not sent {count} records: {printed[-500:]}")
-        return {"rate": float(rates[-1])}
-
-    def measure(count: int) -> Reading:
-        with cluster.topic(PARTITIONS, flushes=system == "kafka-flush") as topic:
-            reading = with_cost(session, cluster, count, lambda: produce(topic, count))
-            cluster.check_count(topic, PARTITIONS, count)
-        return reading
-
-    yield from timed_runs(session, size, 10_000_000 // (size + 200), measure)
-
-
 def kcat_produce(session: Session, system: str) -> Readings:
-    cluster = session.kafka_protocol(system)
+    cluster = session.cluster(system)
     file, count = kcat_file(session)
 
     def measure() -> Reading:
@@ -125,7 +82,7 @@ def kcat_produce(session: Session, system: str) -> Readings:
 
 
 def kcat_replay(session: Session, system: str) -> Readings:
-    cluster = session.kafka_protocol(system)
+    cluster = session.cluster(system)
     file, file_records = kcat_file(session)
     copies = round(1000 * session.options.replay_megabytes / file_records)
     count = copies * file_records
@@ -138,43 +95,39 @@ def kcat_replay(session: Session, system: str) -> Readings:
             # kcat ends only when it has this number of records. The offset is a number, so that no lookup precedes the first fetch.
             return rate_of(count, lambda: cluster.kcat("-C", "-t", topic, "-o", 0, "-c", count, "-f", "", *KCAT_QUEUE))
 
-        for _ in range(KCAT_WARM_UP_REPLAYS):
-            replay()
+        replay()
         while True:
             yield with_cost(session, cluster, count, replay)
 
 
 def transactions(producers: int, session: Session, system: str) -> Readings:
-    cluster = session.kafka_protocol(system)
+    cluster = session.cluster(system)
 
-    def measure(seconds: float) -> Reading:
-        with cluster.topic(TRANSACTION_PARTITIONS, flushes=system == "kafka-flush") as topic:
+    def measure() -> Reading:
+        with cluster.topic(TRANSACTION_PARTITIONS) as topic:
             session.settle()
-            printed = session.java.run("transactions", cluster.kafka_addresses, topic, producers, seconds)
+            printed = session.java.run("transactions", cluster.kafka_addresses, topic, producers, session.options.seconds)
         return parse_reading(printed.splitlines()[-1])
 
-    # No other load warms up Kafka's coordinators.
-    measure(session.options.warm_up_seconds / 3 if system == "kafka" else session.options.seconds)
+    measure()
     while True:
-        yield measure(session.options.seconds)
+        yield measure()
 
 
 def own_produce(size: int, window: int, session: Session, system: str) -> Readings:
-    cluster = with_own_client(session, system)
+    cluster = session.cluster(system)
 
     def measure(count: int) -> Reading:
         with cluster.topic(1) as topic:
             reading = with_cost(session, cluster, count, lambda: cluster.produce(topic, count, size, window))
-            # The client of NATS checks this itself.
-            if isinstance(cluster, Flotilla):
-                cluster.check_count(topic, 1, count)
+            cluster.check_count(topic, 1, count)
         return reading
 
     yield from timed_runs(session, size, max(200, 3 * window), measure)
 
 
 def own_replay(session: Session, system: str) -> Readings:
-    cluster, count = with_own_client(session, system), 1000 * session.options.replay_megabytes
+    cluster, count = session.cluster(system), 1000 * session.options.replay_megabytes
     with cluster.topic(1) as topic:
         cluster.produce(topic, count)
         session.settle()
@@ -184,7 +137,7 @@ def own_replay(session: Session, system: str) -> Readings:
 
 
 def group_restarts(session: Session, system: str) -> Readings:
-    cluster, file = session.kafka_protocol(system), session.directory / "keyed"
+    cluster, file = session.cluster(system), session.directory / "keyed"
     file.write_text("".join(f"{number}:{'x' * 100}\n" for number in range(GROUP_RECORDS)))
     with cluster.topic(GROUP_PARTITIONS) as topic:
         cluster.kcat("-P", "-t", topic, "-K", ":", "-l", file, "-X", "linger.ms=500")
@@ -196,19 +149,13 @@ def group_restarts(session: Session, system: str) -> Readings:
 
 
 def leader_killed(session: Session, system: str) -> Readings:
-    cluster = session.kafka_protocol(system)
+    cluster = session.cluster(system)
     while True:
         with cluster.topic(1) as topic:
             session.settle()
             producer, consumer = run(*tools.java(), "Silences", cluster.kafka_addresses, topic, *cluster.pids()).split()
             cluster.start()
         yield {"producer_silence": float(producer), "consumer_silence": float(consumer)}
-
-
-def with_own_client(session: Session, system: str) -> Flotilla | Nats:
-    cluster = session.cluster(system)
-    assert isinstance(cluster, Flotilla | Nats)
-    return cluster
 
 
 def timed_runs(session: Session, size: int, first_count: int, measure: Callable[[int], Reading]) -> Readings:
@@ -223,13 +170,13 @@ def timed_runs(session: Session, size: int, first_count: int, measure: Callable[
         yield reading
 
 
-def with_cost(session: Session, cluster: Cluster, count: int, load: Callable[[], Reading]) -> Reading:
+def with_cost(session: Session, cluster: Flotilla, count: int, load: Callable[[], Reading]) -> Reading:
     session.settle()
     before = cluster.cpu_seconds()
     return load() | cost(cluster, count, before)
 
 
-def follow(cluster: Cluster, count: int, lines: Iterable[str]) -> Reading:
+def follow(cluster: Flotilla, count: int, lines: Iterable[str]) -> Reading:
     """For clients that say when their measured part begins and ends."""
     before, reading = 0.0, {}
     for line in lines:
@@ -242,7 +189,7 @@ def follow(cluster: Cluster, count: int, lines: Iterable[str]) -> Reading:
     return reading
 
 
-def cost(cluster: Cluster, count: int, cpu_seconds_before: float) -> Reading:
+def cost(cluster: Flotilla, count: int, cpu_seconds_before: float) -> Reading:
     return {"records": count, "cpu": 1e6 * (cluster.cpu_seconds() - cpu_seconds_before) / count, "memory": cluster.memory_mb()}
 
 

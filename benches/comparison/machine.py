@@ -7,10 +7,11 @@ import socket
 import time
 from pathlib import Path
 
-from .processes import run
+from .processes import RunError, run
 
 # The last bits of the id of a clock that counts the run time of a whole process, see clock_getcpuclockid(3).
 PROCESS_CLOCK = 2
+SECTOR_BYTES = 512
 
 
 def describe(directory: Path) -> str:
@@ -54,6 +55,26 @@ def memory_mb(pid: int, field: str = "VmRSS") -> float:
 
 def disk_read_bytes(pid: int) -> int:
     return number_in(f"/proc/{pid}/io", "read_bytes")
+
+
+def written_bytes(directory: Path) -> int:
+    """What all processes have written to the device of the directory, or have left in the page cache to be written."""
+    device = directory.stat().st_dev
+    statistics = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+    if not statistics.exists():
+        raise RunError(f"Linux does not count the writes to {directory}: use --data-dir with a file system on one block device")
+    waiting = number_in("/proc/meminfo", "Dirty") + number_in("/proc/meminfo", "Writeback")
+    return SECTOR_BYTES * int(statistics.read_text().split()[6]) + 1024 * waiting
+
+
+def stored_bytes(directory: Path) -> int:
+    total = 0
+    for parent, _, names in os.walk(directory):
+        for name in names:
+            # A running node can delete a file at any time.
+            with contextlib.suppress(FileNotFoundError):
+                total += SECTOR_BYTES * Path(parent, name).lstat().st_blocks
+    return total
 
 
 def number_in(file: str, field: str) -> int:

@@ -11,15 +11,11 @@ class Options:
     baseline_name: str = ""
     # The binary of `make build`.
     build: Path | None = None
-    # The program of Karapace's schema registry.
-    karapace: Path | None = None
     driver: Path | None = None
     driver_options: Sequence[str] = ()
     is_quick: bool = False
-    runs: int = 5
+    runs: int = 3
     seconds: float = 2.5
-    steady_seconds: float = 5
-    warm_up_seconds: float = 90
     pauses: int = 7
     replay_megabytes: int = 500
     cold_megabytes: int = 6_000

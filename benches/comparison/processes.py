@@ -62,20 +62,32 @@ class Client:
         print(*words, file=self.process.stdin, flush=True)
 
     def lines(self) -> Iterator[str]:
-        """The lines of the next report. A client that waits for a lost record is killed after the timeout."""
+        """The lines of the next report."""
+        while not (line := self.line()).startswith("{"):
+            yield line
+        yield line
+
+    def line(self) -> str:
+        """A client that waits for a lost record is killed after the timeout."""
         assert self.process.stdout
         watchdog = threading.Timer(TIMEOUT_SECONDS, self.process.kill)
         watchdog.daemon = True
         watchdog.start()
         try:
-            for line in self.process.stdout:
-                yield line.strip()
-                if line.startswith("{"):
-                    return
+            line: str = self.process.stdout.readline()
         finally:
             watchdog.cancel()
+        if not line:
+            status = self.process.wait()
+            raise RunError(f"{self.name} ended with {status} before its report: {self.stop()[-1500:]}")
+        return line.strip()
+
+    def stop(self) -> str:
+        """Returns stderr."""
+        self.process.kill()
+        self.process.wait()
         self.errors.seek(0)
-        raise RunError(f"{self.name} ended with {self.process.wait()} before its report: {self.errors.read()[-1500:]}")
+        return self.errors.read()
 
 
 def parse_reading(line: str) -> Reading:

@@ -1,4 +1,4 @@
-"""Downloads and builds the other systems, their clients and the floor, once, outside of the clone."""
+"""Downloads and builds Kafka, the load programs and the floor, once, outside of the clone."""
 import functools
 import os
 import shutil
@@ -12,8 +12,6 @@ BENCHES = Path(__file__).resolve().parent.parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "flotilla"
 # As in kafka/pom.xml.
 KAFKA_VERSION = "4.4.0"
-# The newest release that Go 1.26 builds.
-NATS_VERSION = "2.15.3"
 BUILD_TIMEOUT_SECONDS = 1800
 
 
@@ -40,16 +38,6 @@ def python() -> Path:
 
     make(environment / "installed", [requirements], install)
     return environment / "bin/python"
-
-
-@functools.cache
-def nats() -> Path:
-    """The directory with the programs `nats-server` and `load`."""
-    programs, source = CACHE / f"nats-{NATS_VERSION}", BENCHES / "nats"
-    make(programs / "installed", [], lambda: build(
-        "env", f"GOBIN={programs}", "go", "install", f"github.com/nats-io/nats-server/v2@v{NATS_VERSION}"))
-    make(programs / "compiled", sorted(source.iterdir()), lambda: build("go", "-C", source, "build", "-o", programs / "load", "."))
-    return programs
 
 
 @functools.cache

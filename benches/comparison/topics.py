@@ -1,13 +1,10 @@
-"""The cost of one CreateTopics request.
-
-Flotilla responds when the partitions have leaders. Kafka responds before it creates their logs, so a run lasts until the nodes are idle.
-"""
+"""The cost of one CreateTopics request. A run lasts until the nodes are idle."""
 import socket
 import struct
 import time
 import uuid
 
-from .cluster import KafkaProtocolCluster
+from .flotilla import Flotilla
 from .loads import Readings
 from .processes import Reading, RunError
 from .session import Session
@@ -23,7 +20,7 @@ SAMPLES_MAX = 120
 
 def creation(count: int, session: Session, system: str) -> Readings:
     """The topics are not deleted, so this must be the last load of its cluster."""
-    cluster = session.kafka_protocol(system)
+    cluster = session.cluster(system)
     for _ in range(WARM_UP_RUNS):
         measure(cluster, count)
     while True:
@@ -47,7 +44,7 @@ def create_topics(addresses: str, count: int, partitions: int) -> float:
     return seconds
 
 
-def wait_until_idle(cluster: KafkaProtocolCluster) -> None:
+def wait_until_idle(cluster: Flotilla) -> None:
     for _ in range(SAMPLES_MAX):
         before = cluster.cpu_seconds()
         time.sleep(SAMPLE_SECONDS)
@@ -56,7 +53,7 @@ def wait_until_idle(cluster: KafkaProtocolCluster) -> None:
     raise RunError(f"{cluster.label} does not become idle")
 
 
-def measure(cluster: KafkaProtocolCluster, count: int) -> Reading:
+def measure(cluster: Flotilla, count: int) -> Reading:
     before = cluster.cpu_seconds()
     seconds = create_topics(cluster.kafka_addresses, count, PARTITIONS)
     wait_until_idle(cluster)

@@ -1,10 +1,9 @@
-"""Java's producer writes orders in Avro. Flotilla decodes each of them with its schema, and Kafka does not."""
+"""Java's producer writes orders in Avro. Flotilla decodes each of them with its schema."""
 import json
 import random
 import struct
 from pathlib import Path
 
-from .flotilla import Flotilla
 from .loads import PARTITIONS, Readings, timed_runs, with_cost
 from .processes import Reading, RunError, parse_reading, run
 from .session import Session
@@ -33,7 +32,7 @@ PREFIX = struct.pack(">bI", 0, 1)
 
 
 def validated_produce(session: Session, system: str) -> Readings:
-    cluster = session.kafka_protocol(system)
+    cluster = session.cluster(system)
     directory = session.new_directory()
     generator = random.Random(1)
     orders = [PREFIX + encode_order(generator) for _ in range(ORDERS)]
@@ -47,11 +46,10 @@ def validated_produce(session: Session, system: str) -> Readings:
 
     def measure(count: int) -> Reading:
         with cluster.topic(PARTITIONS) as topic:
-            if isinstance(cluster, Flotilla):
-                run(*cluster.command("subject", "register", f"{topic}-value", "--file", schema))
-                run(*cluster.command("topic", "alter", topic, "--config", "value_validation=full"))
-                if not produce(topic, cut, 1)["failed"]:
-                    raise RunError(f"{cluster.label} has accepted an order without its last byte")
+            run(*cluster.command("subject", "register", f"{topic}-value", "--file", schema))
+            run(*cluster.command("topic", "alter", topic, "--config", "value_validation=full"))
+            if not produce(topic, cut, 1)["failed"]:
+                raise RunError(f"{cluster.label} has accepted an order without its last byte")
             reading = with_cost(session, cluster, count, lambda: produce(topic, whole, count))
             cluster.check_count(topic, PARTITIONS, count)
         return reading

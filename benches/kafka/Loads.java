@@ -7,22 +7,15 @@ import java.util.Map;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
-import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.common.config.ConfigResource;
-import org.apache.kafka.tools.ProducerPerformance;
 
 /**
  * Runs one command for each line of stdin, so that all runs use the same warm JVM. The last line that a command prints is a JSON object.
  *
  * <pre>
- * configure ADDRESSES TOPIC KEY [VALUE]
- * create ADDRESSES TOPIC PARTITIONS [KEY VALUE]
- * delete ADDRESSES TOPIC
  * payloads ADDRESSES TOPIC FILE COUNT
- * performance ADDRESSES TOPIC COUNT BYTES
  * share ADDRESSES TOPIC GROUP WORKERS BATCH COUNT
  * share-failover ADDRESSES TOPIC GROUP WORKERS BATCH COUNT
- * steady ADDRESSES TOPIC RATE WARM_UP COUNT
  * transactions ADDRESSES TOPIC PRODUCERS SECONDS
  * </pre>
  */
@@ -43,44 +36,23 @@ public class Loads {
 
     static String run(String command, String addresses, String topic, String[] rest) throws Exception {
         switch (command) {
-            case "configure" ->
-                configure(addresses, new ConfigResource(ConfigResource.Type.TOPIC, topic), rest[0], rest.length > 1 ? rest[1] : null);
-            case "create" -> {
-                var config = rest.length > 1 ? Map.of(rest[1], rest[2]) : Map.<String, String>of();
-                try (var admin = admin(addresses)) {
-                    admin.createTopics(List.of(new NewTopic(topic, Integer.parseInt(rest[0]), (short) 3).configs(config))).all().get();
-                }
-            }
-            case "delete" -> {
-                try (var admin = admin(addresses)) {
-                    admin.deleteTopics(List.of(topic)).all().get();
-                }
-            }
             case "payloads" -> {
                 return Payloads.produce(addresses, topic, Path.of(rest[0]), Integer.parseInt(rest[1]));
             }
-            case "performance" -> ProducerPerformance.main(new String[] {"--bootstrap-server", addresses, "--topic", topic,
-                "--num-records", rest[0], "--record-size", rest[1], "--throughput", "-1"});
             case "share", "share-failover" -> {
                 var shares = new Shares(addresses, topic, rest[0], Integer.parseInt(rest[1]), Integer.parseInt(rest[2]));
                 int count = Integer.parseInt(rest[3]);
                 return command.equals("share") ? shares.throughput(count) : shares.failover(count);
-            }
-            case "steady" -> {
-                int[] numbers = Arrays.stream(rest).mapToInt(Integer::parseInt).toArray();
-                return new Steady(addresses, topic, numbers[0], numbers[1], numbers[2]).run();
             }
             case "transactions" -> {
                 return new Transactions(addresses, topic, Integer.parseInt(rest[0]), Double.parseDouble(rest[1])).run();
             }
             default -> throw new IllegalArgumentException("unknown command " + command);
         }
-        return "";
     }
 
-    /** Null resets the setting. */
     static void configure(String addresses, ConfigResource resource, String key, String value) throws Exception {
-        var change = new AlterConfigOp(new ConfigEntry(key, value), value == null ? AlterConfigOp.OpType.DELETE : AlterConfigOp.OpType.SET);
+        var change = new AlterConfigOp(new ConfigEntry(key, value), AlterConfigOp.OpType.SET);
         try (var admin = admin(addresses)) {
             admin.incrementalAlterConfigs(Map.of(resource, List.of(change))).all().get();
         }

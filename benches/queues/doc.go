@@ -1,7 +1,6 @@
-// Command load takes messages from a queue of Flotilla over gRPC, or from a pull consumer of NATS JetStream.
+// Command load takes messages from a queue of Flotilla over gRPC.
 //
 //	load flotilla ADDRESSES QUEUE COUNT WORKERS BATCH  accepts all COUNT messages
-//	load nats ADDRESSES STREAM COUNT WORKERS BATCH     the same, with a new consumer
 //	load work ADDRESSES QUEUE NAME LOG                 one worker for jobs, until stdin is closed
 //	load hold ADDRESSES QUEUE COUNT WORKERS SECONDS    holds the first message, and accepts the COUNT later ones
 //	load describe ADDRESSES QUEUE                      the node that delivers, and the number of finished messages
