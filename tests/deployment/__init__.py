@@ -4,7 +4,7 @@ from .caller import Caller, Response, write_properties
 from .deployment import Deployment, running
 from .errors import CommandError, DeploymentError, NodeError
 from .host import Host
-from .node import Node
+from .node import Node, panics_in
 from .options import REFERENCE, TEAM, Options
 from .ports import free_port
 from .process import Process, Usage
@@ -25,6 +25,7 @@ __all__ = [
     "Response",
     "Usage",
     "free_port",
+    "panics_in",
     "running",
     "wait_until",
     "write_properties",

@@ -16,7 +16,9 @@ from . import (
     running,
     write_properties,
 )
+from .control import Control
 
+OPERATOR_RULES = ("describe cluster", "alter cluster", "describe topic:*")
 MIB = 1 << 20
 
 
@@ -70,20 +72,23 @@ def describe(deployment: Deployment) -> str:
 
 def run(deployment: Deployment, command: list[str]) -> int:
     team = deployment.team
+    operator = deployment.create_key("operator", *OPERATOR_RULES)
+    control = Control(deployment)
     environment = team.environment() | {
-        "PATH": f"{deployment.binary.parent}{os.pathsep}{os.environ['PATH']}",
+        "PATH": f"{control.directory}{os.pathsep}{os.environ['PATH']}",
         "DEPLOYMENT_DIRECTORY": str(deployment.directory),
+        "DEPLOYMENT_OPERATOR_KEY_FILE": str(operator.key_file),
         "DEPLOYMENT_URL": team.url(),
         "KCAT_CONFIG": str(write_properties(deployment.directory / "librdkafka.properties", team.librdkafka())),
         "KAFKA_CLIENT_PROPERTIES": str(write_properties(deployment.directory / "java.properties", team.java())),
     }
     if not sys.stdin.isatty():
-        return deployment.clients.popen(command, environment=environment, stdin=None).wait()
+        return control.serve_until_exit(deployment.clients.popen(command, environment=environment, stdin=None))
     # Only the foreground process group can read from the terminal. The guardian does not end that group, so the kernel must.
     attached = ["setpriv", "--pdeathsig=HUP", *command]
     child = deployment.clients.popen(attached, environment=environment, stdin=None, process_group=None)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    return child.wait()
+    return control.serve_until_exit(child)
 
 
 if __name__ == "__main__":

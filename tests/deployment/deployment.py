@@ -95,9 +95,7 @@ class Deployment:
             if self.options.auth:
                 refusals.verify_anonymous_is_refused(self.admin, node)
         if self.options.auth:
-            self.create_key(TEAM)
-            rules = [f"key:{TEAM} all {kind}:{TEAM}.*" for kind in TEAM_RESOURCES]
-            self.admin.request("PATCH", "/v1/access/rules", {"grant": rules}).json()
+            self.create_key(TEAM, *(f"all {kind}:{TEAM}.*" for kind in TEAM_RESOURCES))
             self.wait_until("all nodes know the team", lambda: all(_succeeds(self.team, node, "/v1/topics") for node in self.nodes))
             refusals.verify_team_is_confined(self.team)
 
@@ -107,9 +105,11 @@ class Deployment:
         key_file = self._key_file(name) if self.options.auth else None
         return Caller(name, self.binary, self.clients, self.nodes, ca_file, key_file)
 
-    def create_key(self, name: str) -> Caller:
-        """A caller without rules."""
+    def create_key(self, name: str, *rules: str) -> Caller:
+        """A rule is an action and a resource, as in "consume topic:orders"."""
         self._save_key(name, self.admin.run("--timeout=60s", "key", "create", name))
+        if rules:
+            self.admin.request("PATCH", "/v1/access/rules", {"grant": [f"key:{name} {rule}" for rule in rules]}).json()
         return self.caller(name)
 
     def set_round_trip(self, milliseconds: float) -> None:

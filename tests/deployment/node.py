@@ -80,16 +80,13 @@ class Node:
     def exits(self) -> list[str]:
         """Describes each time that the node exited unasked, or failed to stop."""
         process = self.process
-        if process and not process.is_running():
+        # Another thread may have killed the node meanwhile.
+        if process and not process.is_running() and self.process is process:
             return [*self._exits, self._describe_exit(process)]
         return list(self._exits)
 
     def panics(self) -> list[str]:
-        if not self.log.exists():
-            return []
-        with self.log.open(errors="replace") as lines:
-            # In Rust's own report, the message is on the next line.
-            return [f"node {self.number} panicked: {line}{next(lines, '')}".strip() for line in lines if PANIC in line]
+        return [f"node {self.number} panicked: {panic}" for panic in panics_in(self.log)] if self.log.exists() else []
 
     def _started(self) -> Process:
         if not self.process:
@@ -114,3 +111,9 @@ class Node:
         status = process.popen.returncode
         hint = " (SIGKILL, as at its memory limit)" if status == -9 and process.cgroup else ""
         return f"node {self.number} exited unasked with {status}{hint}:\n{process.log_tail()}"
+
+
+def panics_in(log: Path) -> list[str]:
+    with log.open(errors="replace") as lines:
+        # In Rust's own report, the message is on the next line.
+        return [f"{line}{next(lines, '')}".strip() for line in lines if PANIC in line]
