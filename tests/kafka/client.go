@@ -1,17 +1,23 @@
-// franz-go, with the classic protocol and cooperative rebalancing. `run` describes the arguments.
+// franz-go, with the classic protocol and cooperative rebalancing. `__init__.py` describes the arguments.
 package main
 
 import (
+	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log"
 	"os"
 	"strconv"
 	"strings"
-	"time"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
+
+const topic = "shop.orders"
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -20,30 +26,53 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func main() {
-	count, total := must(strconv.Atoi(os.Args[2])), must(strconv.Atoi(os.Args[3]))
-	client := must(kgo.NewClient(
-		kgo.SeedBrokers(strings.Split(os.Args[1], ",")...),
-		kgo.DefaultProduceTopic("orders"),
+func connect(propertiesFile string) *kgo.Client {
+	settings := map[string]string{}
+	for line := range strings.FieldsSeq(string(must(os.ReadFile(propertiesFile)))) {
+		name, value, _ := strings.Cut(line, "=")
+		settings[name] = value
+	}
+	authorities := x509.NewCertPool()
+	authorities.AppendCertsFromPEM(must(os.ReadFile(settings["ssl.ca.location"])))
+	return must(kgo.NewClient(
+		kgo.SeedBrokers(strings.Split(settings["bootstrap.servers"], ",")...),
+		kgo.DialTLSConfig(&tls.Config{RootCAs: authorities}),
+		kgo.SASL(scram.Auth{User: settings["sasl.username"], Pass: settings["sasl.password"]}.AsSha512Mechanism()),
+		kgo.DefaultProduceTopic(topic),
 		kgo.ProducerBatchCompression(kgo.GzipCompression()), // KafkaJS reads no other codec.
-		kgo.ConsumeTopics("orders"),
-		kgo.ConsumerGroup("go"),
+		kgo.ConsumeTopics(topic),
+		kgo.ConsumerGroup("shop.go"),
 	))
+}
+
+func report(verb string, record *kgo.Record) {
+	fmt.Println(verb, record.Partition, record.Offset, string(record.Key), string(record.Value))
+}
+
+func write(ctx context.Context, client *kgo.Client) {
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		key, value, _ := strings.Cut(lines.Text(), " ")
+		client.Produce(ctx, kgo.KeyStringRecord(key, value), func(record *kgo.Record, err error) { report("wrote", must(record, err)) })
+	}
+	if err := client.Flush(ctx); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func main() {
+	client := connect(os.Args[1])
 	defer client.Close()
+	total := must(strconv.Atoi(os.Args[2]))
 	ctx := context.Background()
-	go func() {
-		for number := 0; number < count; number++ {
-			record := kgo.KeyStringRecord(strconv.Itoa(number%50), fmt.Sprint("go ", number))
-			client.Produce(ctx, record, func(record *kgo.Record, err error) { must(record, err) })
-			time.Sleep(time.Millisecond)
-		}
-	}()
+	var writer sync.WaitGroup
+	writer.Go(func() { write(ctx, client) })
 	for seen := map[string]bool{}; len(seen) < total; {
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(_ string, _ int32, err error) { log.Print(err) })
 		fetches.EachRecord(func(record *kgo.Record) {
 			seen[string(record.Value)] = true
-			fmt.Println(record.Partition, record.Offset, string(record.Value))
+			report("read", record)
 		})
 	}
+	writer.Wait()
 }
