@@ -6,8 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
+from tests.deployment import CommandError
+
 from .client import Refused
-from .cluster import Cluster, CommandFailed
+from .cluster import Cluster
 from .events import Event, TemporaryEvent
 from .postgres import Postgres
 from .row import Row
@@ -39,7 +41,7 @@ class Column:
             try:
                 with ExitStack() as cleanup:
                     cluster = Cluster(binary, directory / f"run-{slowdown}", self.event.nodes)
-                    cleanup.callback(cluster.kill)
+                    cleanup.callback(cluster.deployment.close)
                     cluster.start()
                     self.rows = [row(cluster, postgres, cleanup) for row in self.expected]
                     self._run_steps(self.event(cluster), slowdown)
@@ -47,7 +49,7 @@ class Column:
             except TooSlow:
                 self.failures = dict.fromkeys(self.expected, "the event took too long")
             except Exception as error:  # noqa: BLE001 - The other columns go on.
-                self.failures = dict.fromkeys(self.expected, repr(error)) | self.failures
+                self.failures = dict.fromkeys(self.expected, f"{type(error).__name__}: {error}") | self.failures
                 return
 
     def _run_steps(self, event: Event, slowdown: int) -> None:
@@ -71,7 +73,7 @@ class Column:
     def _apply(self, event: Event, row: Row) -> None:
         try:
             event.apply(row)
-        except (Refused, CommandFailed):
+        except (Refused, CommandError):
             if self.expected[type(row)] != EVENT_REFUSED:
                 raise
             self.rows.remove(row)

@@ -1,6 +1,5 @@
 """The columns of the table."""
 
-import shutil
 import threading
 import time
 from functools import partial
@@ -224,8 +223,7 @@ class ClusterRestored(Event):
 
     def apply_to_cluster(self) -> None:
         self.cluster.wait_for_recovery_point()
-        self.cluster.kill()
-        shutil.rmtree(self.cluster.nodes[0].data)
+        self.cluster.nodes[0].wipe()
         self.cluster.start()
         self.cluster.run("restore", f"--from={self.cluster.archive}", "--take-over")
 

@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from .ports import free_port
+from tests.deployment import free_port
+
 from .waiting import wait_until
 
 SETTINGS = (
