@@ -1,5 +1,6 @@
 """A cluster with its network, its certificates and its keys."""
 
+import base64
 import contextlib
 import http.client
 import secrets
@@ -19,6 +20,8 @@ from .options import TEAM, Options
 from .waiting import TIMEOUT_SECONDS, wait_until
 
 TEAM_RESOURCES = ("topic", "group", "job", "service", "connector", "transaction", "secret", "subject")
+# The same in all deployments, so that one can restore the secrets of another.
+SECRETS_KEY = base64.b64encode(bytes(range(32))).decode()
 
 
 class Deployment:
@@ -42,6 +45,7 @@ class Deployment:
             self.certificates = Certificates(self.directory / "certificates")
             self.admin = self.caller(BOOTSTRAP)
             self.team = self.caller(TEAM)
+            self._save_key("secrets", SECRETS_KEY)
             if options.auth:
                 self._save_key(BOOTSTRAP, self.clients.run([self.binary, "key", "generate"]))
             self._create_initial_nodes()
@@ -163,6 +167,7 @@ class Deployment:
     def _create_node(self) -> Node:
         number = len(self.nodes) + 1
         node = Node(number, self.binary, self.directory, self.network.host(number), self.network.node_ports(), self.options)
+        node.settings["secrets.key_file"] = self._key_file("secrets")
         if self.options.zones:
             node.settings["node.zone"] = f"zone-{number}"
         if self.options.memory_bytes:
