@@ -20,6 +20,8 @@ from itertools import islice
 from pathlib import Path
 from urllib.request import urlopen
 
+from tests.deployment import panics_in
+
 HERE = Path(__file__).resolve().parent
 GUIDE = HERE.parents[1] / "docs/build-an-application.md"
 LANGUAGES = ["python", "typescript", "go", "java"]
@@ -103,12 +105,14 @@ class Reader:
             if (self.directory / "topics.yaml").read_text() != (HERE / "topics.yaml").read_text():
                 raise ExampleError(f"topics.yaml differs from its copy in {GUIDE.name}")
             self.check_program(start, project)
+        if panics := [panic for node in (1, 2, 3) for panic in panics_in(self.directory / f"data/node-{node}.log")]:
+            raise ExampleError(f"a node has panicked: {panics[0]}")
         self.run(test, project)
 
     def save_files(self, language: str) -> Path:
         page = page_of(language).read_text()
         if page != current_page(language):
-            raise ExampleError("the page differs from the program: run `python3 examples/orders/run.py --write-pages`")
+            raise ExampleError("the page differs from the program: run `python3 -m examples.orders.run --write-pages`")
         project = self.directory / language
         for listing in LISTING.finditer(page):
             path = project / listing["name"]

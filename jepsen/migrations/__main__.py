@@ -13,6 +13,7 @@ from pathlib import Path
 import psycopg  # type: ignore[import-not-found, unused-ignore]
 
 from benches.comparison.processes import Client, RunError, wait_until
+from tests.deployment import DeploymentError
 
 from . import partitions
 from .checker import is_clean
@@ -20,7 +21,7 @@ from .outbox import Outbox
 from .partitions import Partitions
 from .periodic import periodic
 from .reading import compare
-from .servers import CONNECTOR, PUBLICATION, Connection, Database, dev_node, postgres
+from .servers import CONNECTOR, PUBLICATION, Connection, Database, postgres, single_node
 from .watcher import Watcher
 from .writer import Writer
 
@@ -57,7 +58,7 @@ def main() -> int:
     directory.chmod(0o711)
     try:
         results = run(options, directory)
-    except (RunError, OSError, psycopg.Error) as error:
+    except (RunError, DeploymentError, OSError, psycopg.Error) as error:
         print(f"{error}\nFAILED: the run did not finish; logs are in {directory}")
         return 1
     print_results(results)
@@ -72,8 +73,8 @@ def main() -> int:
 def run(options: argparse.Namespace, directory: Path) -> Results:
     results = Results()
     with contextlib.ExitStack() as stack:
-        database = stack.enter_context(postgres(directory / "postgres", options.base_port + 6))
-        node = stack.enter_context(dev_node(options.binary, directory / "node", options.base_port))
+        database = stack.enter_context(postgres(directory / "postgres"))
+        node = stack.enter_context(single_node(options.binary, directory / "node"))
         connection = stack.enter_context(database.connect())
         tools = {name: stack.enter_context(Client(*command)) for name, command in tool_commands(database, directory).items()}
         for tool in tools.values():
@@ -186,7 +187,6 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("binary", type=lambda path: Path(path).resolve(), help="the program flotilla")
     parser.add_argument("--config", action="append", default=[], metavar="KEY=VALUE", help="a property of the connector; can be repeated")
     parser.add_argument("--wait", type=float, default=80, metavar="SECONDS", help="time for the topics to become equal (default: 80)")
-    parser.add_argument("--base-port", type=int, default=32100, metavar="PORT", help="the first of 7 ports on loopback (default: 32100)")
     return parser.parse_args()
 
 

@@ -12,7 +12,8 @@ from typing import Any
 
 import psycopg  # type: ignore[import-not-found, unused-ignore]
 
-from benches.comparison.processes import ENVIRONMENT, RunError, run, wait_until
+from benches.comparison.processes import ENVIRONMENT, RunError, wait_until
+from tests.deployment import Caller, Options, free_port, running
 
 CONNECTOR = "migrations"
 PUBLICATION = f"flotilla_{CONNECTOR}"
@@ -39,22 +40,22 @@ class Database:
 
 @dataclass(frozen=True)
 class Node:
-    binary: Path
-    port: int
+    caller: Caller
     log: Path
 
     def command(self, *arguments: str) -> list[str]:
-        return [str(self.binary), *arguments, "--bootstrap", f"127.0.0.1:{self.port}"]
+        return self.caller.command(*arguments)
 
     def run(self, *arguments: str) -> str:
-        return run(*self.command(*arguments), timeout=60)
+        return self.caller.run(*arguments, timeout=60)
 
     def topics(self) -> set[str]:
         return {topic["name"] for topic in json.loads(self.run("topic", "list", "-o", "json"))["topics"]}
 
 
 @contextlib.contextmanager
-def postgres(directory: Path, port: int) -> Iterator[Database]:
+def postgres(directory: Path) -> Iterator[Database]:
+    port = free_port()
     programs = Path(os.environ.get("PG_BIN", "/usr/lib/postgresql/15/bin"))
     # PostgreSQL does not run as root.
     user = "nobody" if os.geteuid() == 0 else None
@@ -73,12 +74,9 @@ def postgres(directory: Path, port: int) -> Iterator[Database]:
 
 
 @contextlib.contextmanager
-def dev_node(binary: Path, directory: Path, port: int) -> Iterator[Node]:
-    directory.mkdir()
-    command = [str(binary), "dev", "--nodes", "1", "--base-port", str(port), "--data-dir", str(directory / "data"),
-               "--set", f"listen.kafka=127.0.0.1:{port + 4}", "--set", f"listen.connect=127.0.0.1:{port + 5}"]
-    with server(command, directory, "ready: bootstrap", signal.SIGTERM):
-        yield Node(binary, port, directory / "data/node-1.log")
+def single_node(binary: Path, directory: Path) -> Iterator[Node]:
+    with running(binary, Options(settings={"outbound.allowed_networks": "127.0.0.0/8"}), directory) as deployment:
+        yield Node(deployment.admin, deployment.nodes[0].log)
 
 
 @contextlib.contextmanager

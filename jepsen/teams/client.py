@@ -1,5 +1,4 @@
 """HTTP requests of one caller. Each thread keeps its connection, and changes the node after a failure."""
-import contextlib
 import http.client
 import json
 import random
@@ -75,12 +74,3 @@ class Client:
             connection.close()
             self.local.connection = None
             return 0, {"detail": repr(error), "retryable": True, "definite": isinstance(error, ConnectionRefusedError)}
-
-
-def is_ready(address: str) -> bool:
-    with contextlib.closing(http.client.HTTPConnection(address, timeout=ATTEMPT_SECONDS)) as connection:
-        try:
-            connection.request("GET", "/readyz")
-            return connection.getresponse().status == http.HTTPStatus.OK
-        except (OSError, http.client.HTTPException):
-            return False

@@ -23,7 +23,7 @@ SURPLUS_BYTES = 768 * 1024
 def node_down(world: World, chance: random.Random) -> Iterator[str]:
     node = chance.choice(NODES)
     with period(world.history.delays, "node down", ""):
-        world.nodes.kill(node)
+        world.nodes.node(node).kill()
         yield str(node)
         world.nodes.start(node)
 

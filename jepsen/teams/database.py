@@ -10,8 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from benches.comparison.processes import RunError, run, wait_until
-
-from .nodes import free_ports
+from tests.deployment import free_port
 
 
 class Database:
@@ -33,7 +32,7 @@ def database(log: Path) -> Iterator[Database]:
     programs = Path(os.environ.get("PG_BIN") or run("pg_config", "--bindir").strip())
     # PostgreSQL does not run as root.
     user = "postgres" if os.geteuid() == 0 else None
-    port = free_ports(1)[0]
+    port = free_port()
     url = f"postgres://postgres@127.0.0.1:{port}/postgres"
     with contextlib.ExitStack() as stack:
         data = stack.enter_context(tempfile.TemporaryDirectory(prefix="flotilla-chaos-postgres-"))

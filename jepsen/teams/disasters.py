@@ -2,7 +2,8 @@
 import random
 import time
 
-from benches.comparison.processes import RunError, run, wait_until
+from benches.comparison.processes import RunError, wait_until
+from tests.deployment import CommandError
 
 from .checker import CLUSTER_RESTORED
 from .client import Client
@@ -24,9 +25,10 @@ def recover(world: World, chance: random.Random) -> str:
         with world.closed(*world.topics.values()):
             time.sleep(QUIET_SECONDS)
             wait_for_replicas(world.admin)
-            nodes.kill(*NODES)
-            nodes.wipe(*lost)
-            run(nodes.binary, "recover", *nodes.settings(survivor), "--survivors", survivor, "--yes")
+            nodes.deployment.kill()
+            for number in lost:
+                nodes.node(number).wipe()
+            nodes.deployment.admin.run("recover", *nodes.node(survivor).arguments(), "--survivors", survivor, "--yes")
             nodes.start(survivor)
         nodes.start(*lost)
         rebalance(world)
@@ -43,8 +45,9 @@ def restore_cluster(world: World, _: random.Random) -> str:
         for _point in range(2):
             wait_for_next_point(world.admin)
         with period(world.history.delays, CLUSTER_RESTORED, ""):
-            nodes.kill(*NODES)
-            nodes.wipe(*NODES)
+            nodes.deployment.kill()
+            for number in NODES:
+                nodes.node(number).wipe()
             nodes.start(*NODES)
             nodes.command(ADMINISTRATOR, "restore", "--from", nodes.archive, "--take-over")
             for name, team in world.subscriptions.items():
@@ -62,7 +65,7 @@ def rebalance(world: World) -> None:
         try:
             world.nodes.command(ADMINISTRATOR, "cluster", "rebalance", "--yes")
             return
-        except RunError:
+        except CommandError:
             if not attempts_left:
                 raise
 

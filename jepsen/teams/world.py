@@ -1,7 +1,6 @@
 """The topics, rules, subscriptions, services and connectors of the two teams."""
 import contextlib
 import itertools
-import json
 import threading
 import time
 from collections.abc import Iterator
@@ -61,7 +60,7 @@ class World:
         self.endpoint = endpoint
         self.history = history
         self.quota_bytes = quota_bytes
-        self.admin = Client(nodes.http, nodes.key_file(ADMINISTRATOR).read_text())
+        self.admin = Client(nodes.http, nodes.caller(ADMINISTRATOR).key())
         self.clients = {ADMINISTRATOR: self.admin}
         topics = [Topic(f"{team}.{role}", team) for team in TEAMS for role in ("orders", "log", "state", "bulk", "rows")]
         topics += [Topic(INBOX_PREFIX + team, team) for team in TEAMS]
@@ -75,8 +74,7 @@ class World:
 
     def prepare(self) -> None:
         for team in TEAMS:
-            key = json.loads(self.nodes.command(ADMINISTRATOR, "key", "create", team))["key"]
-            self.nodes.save_key(team, key)
+            key = self.nodes.deployment.create_key(team).key()
             self.clients[team] = Client(self.nodes.http, key)
             rules = [f"all {kind}:{team}.*" for kind in ("topic", "group", "job", "connector", "transaction")]
             rules += [f"all service:{team}", f"consume topic:{INBOX_PREFIX}{team}", f"publish topic:{SHARED}", f"consume topic:{SHARED}"]

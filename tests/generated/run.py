@@ -1,4 +1,6 @@
-"""Generates clients from the OpenAPI document of a node, and calls the main operations through each: run.py BINARY [CLIENT...]
+"""Generates clients from the OpenAPI document of a node, and calls the main operations through each.
+
+Usage: python3 -m tests.generated.run BINARY [CLIENT...]
 
 Each client gets a new node with authentication, is generated with default options, and runs twice: with the node, and
 through a proxy that imitates a later release. The programs in the subdirectories read these variables:
@@ -17,14 +19,14 @@ import os
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 
-from later_release import later_release
+from tests.deployment import Options, running
+
+from .later_release import later_release
 
 GENERATOR_VERSION = "7.27.0"
 SOURCES = Path(__file__).resolve().parent
@@ -45,7 +47,7 @@ def main() -> int:
     }
     clients = sys.argv[2:] or list(builders)
     if len(sys.argv) < 2 or not set(clients) <= set(builders):
-        sys.exit(f"usage: run.py BINARY [{' | '.join(builders)}]...")
+        sys.exit(f"usage: python3 -m tests.generated.run BINARY [{' | '.join(builders)}]...")
     binary = Path(sys.argv[1]).resolve()
     os.environ["MAVEN_OPTS"] = " ".join(JVM_OPTIONS)
 
@@ -67,37 +69,16 @@ def test_client(binary: Path, directory: Path, build: Callable[[str, Path], Comm
     work = directory / "work"
     shutil.rmtree(work, ignore_errors=True)
     work.mkdir(parents=True)
-    token = subprocess.check_output([binary, "key", "generate"], stderr=subprocess.DEVNULL).decode().strip()
-    with start_node(binary, token) as node:
+    with running(binary, Options(auth=True, settings={"outbound.allowed_networks": "127.0.0.0/8"})) as deployment:
+        node = deployment.admin.url()
         url = f"{node}/openapi.json"
         program = build(url, work)
         with urllib.request.urlopen(url) as response:
             document = json.load(response)
         with later_release(node, document) as proxy:
-            variables = {"NODE": node, "TOKEN": token, "ENDPOINT": f"{proxy}/hook"}
+            variables = {"NODE": node, "TOKEN": deployment.admin.key(), "ENDPOINT": f"{proxy}/hook"}
             run(program, work, {**variables, "RUN": "a", "PROXY": ""})
             run(program, work, {**variables, "RUN": "b", "PROXY": proxy})
-
-
-@contextmanager
-def start_node(binary: Path, token: str) -> Iterator[str]:
-    """Yields the HTTP address of a node whose bootstrap key is `token`."""
-    with tempfile.TemporaryDirectory(prefix="flotilla-test.") as scratch:
-        key = Path(scratch, "bootstrap.key")
-        key.touch(mode=0o600)
-        key.write_text(token)
-        log = Path(scratch, "log")
-        command: Command = [binary, "dev", "--nodes", "1", "--base-port", "0", "--output", "json", "--data-dir", f"{scratch}/nodes"]
-        command += ["--set", "auth.enabled=on", "--set", f"auth.bootstrap_key_file={key}"]
-        with log.open("wb") as errors, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors) as node:
-            try:
-                assert node.stdout is not None
-                ready = node.stdout.readline()
-                if not ready:
-                    raise subprocess.CalledProcessError(node.wait(), command, log.read_bytes())
-                yield json.loads(ready)["http"]
-            finally:
-                node.terminate()
 
 
 def build_go(url: str, work: Path) -> Command:

@@ -1,5 +1,7 @@
-#!/usr/bin/env python3
-"""Runs an archive in each kind of store: tiered reads, deletions, and the promotion of a standby. Usage: run.py FLOTILLA AZURITE"""
+"""Runs an archive in each kind of store: tiered reads, deletions, and the promotion of a standby.
+
+Usage: python3 -m tests.stores.run FLOTILLA AZURITE
+"""
 import base64
 import contextlib
 import email.utils
@@ -7,22 +9,21 @@ import hashlib
 import hmac
 import json
 import os
-import socket
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
-from mock_store import BUCKET, Handler, Policy, Refusal, mock_store
+from tests.deployment import Options, free_port, running, wait_until
+
+from .mock_store import BUCKET, Handler, Policy, Refusal, mock_store
 
 FLOTILLA, AZURITE = sys.argv[1:3]
 RECORDS = "".join(f"{number}\n" for number in range(1000))
-SETTINGS = ["archive.interval_ms=200", "archive.retention_ms=1000", "broker.retention_check_ms=200", "listen.kafka=off", "listen.connect=off"]
+SETTINGS = {"archive.interval_ms": 200, "archive.retention_ms": 1000, "broker.retention_check_ms": 200}
 AWS_CREDENTIALS = "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n"
-WAIT_SECONDS = 60
 
 
 def needs_kms(request: Handler) -> Refusal:
@@ -52,6 +53,9 @@ def is_google(request: Handler) -> Refusal:
 
 
 def main() -> None:
+    # The machine's own proxies and cloud credentials must not reach the nodes.
+    for name in set(os.environ) - {"PATH", "TMPDIR"}:
+        del os.environ[name]
     s3 = f"s3://{BUCKET}/shop?endpoint={{}}"
     check_mock("SSE-KMS", needs_kms, s3 + "&kms_key=alias/shop", AWS_CREDENTIALS)
     check_mock("Object Lock", needs_checksums, s3, AWS_CREDENTIALS)
@@ -75,15 +79,15 @@ def check(name: str, url: str, credentials: str, environment: dict[str, str]) ->
     with tempfile.TemporaryDirectory() as directory:
         file = Path(directory, "credentials")
         file.write_text(credentials)
-        settings = [f"archive.url={url}", f"archive.credentials=file:{file}", *SETTINGS]
-        with node(Path(directory, "primary"), settings, environment) as call:
+        settings = {"archive.url": url, "archive.credentials": f"file:{file}", **SETTINGS}
+        with node(settings, environment) as call:
             call("topic", "create", "orders", "--partitions", "1", "--config", "local_retention_ms=0")
-            call("produce", "orders", records=RECORDS)
-            wait_until(lambda: call("topic", "describe", "orders").split()[-2] == "1000")
+            call("produce", "orders", stdin=RECORDS)
+            wait_until("the records are offloaded", lambda: call("topic", "describe", "orders").split()[-2] == "1000")
             listing = ["archive", "points", "--from", url, "--credentials", f"file:{file}", "--output", "json"]
-            wait_until(lambda: json.loads(call(*listing))["points"][0]["number"] > 1)
+            wait_until("the first recovery point is deleted", lambda: json.loads(call(*listing))["points"][0]["number"] > 1)
             call("archive", "status", "--check")
-        with node(Path(directory, "standby"), [*settings, "archive.standby=on"], environment) as call:
+        with node({**settings, "archive.standby": "on"}, environment) as call:
             call("standby", "promote")
             if call("consume", "orders", "--from", "start", "--count", "1000") != RECORDS:
                 sys.exit(f"{name}: the standby has other records")
@@ -91,24 +95,14 @@ def check(name: str, url: str, credentials: str, environment: dict[str, str]) ->
 
 
 @contextlib.contextmanager
-def node(directory: Path, settings: list[str], environment: dict[str, str]) -> Iterator[Callable[..., str]]:
-    client, peer, web, text = (f"127.0.0.1:{free_port()}" for _ in range(4))
-    options = [word for setting in [*settings, f"listen.text={text}"] for word in ("--set", setting)]
+def node(settings: Mapping[str, object], environment: dict[str, str]) -> Iterator[Callable[..., str]]:
+    """Yields a function that runs a command."""
+    with running(Path(FLOTILLA), Options(settings=settings, environment=environment)) as deployment:
 
-    def call(*arguments: str, records: str = "") -> str:
-        done = subprocess.run([FLOTILLA, "--bootstrap", client, *arguments], input=records, capture_output=True, text=True, check=False,
-                              env=environment, timeout=WAIT_SECONDS)
-        if done.returncode:
-            raise RuntimeError(f"flotilla {' '.join(arguments)}: {done.stdout}{done.stderr}{log.read_text()[-2000:]}")
-        return done.stdout
+        def call(*arguments: str, stdin: str = "") -> str:
+            return deployment.clients.run(deployment.admin.command(*arguments), environment=environment, stdin=stdin)
 
-    log = directory.with_suffix(".log")
-    command = [FLOTILLA, "server", "--data-dir", str(directory), "--listen-client", client, "--listen-peer", peer, "--listen-http", web]
-    with log.open("w") as file, subprocess.Popen([*command, *options], env=environment, stdout=file, stderr=file) as server:
-        try:
-            yield call
-        finally:
-            server.kill()
+        yield call
 
 
 @contextlib.contextmanager
@@ -129,23 +123,10 @@ def azurite() -> Iterator[tuple[str, str]]:
 
     with subprocess.Popen(command, env=os.environ | {"AZURITE_ACCOUNTS": f"shop:{encoded}"}, stdout=subprocess.DEVNULL) as server:
         try:
-            wait_until(create_container)
+            wait_until("Azurite has created the container", create_container)
             yield f"az://{BUCKET}/shop?account=shop&endpoint={endpoint}", f"AZURE_STORAGE_ACCOUNT_KEY={encoded}\n"
         finally:
             server.kill()
-
-
-def wait_until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError
-        time.sleep(0.2)
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
 
 
 if __name__ == "__main__":

@@ -1,0 +1,1 @@
+"""Tests of the archive with each kind of object store."""
