@@ -1,5 +1,5 @@
 """Loads that compare builds and sizes of Flotilla.
 
     loads, large_loads, topics, queues, jobs -> the official clients, as child processes
-        +- session -> flotilla: the nodes, as child processes on loopback
+        +- session -> flotilla -> cluster: the nodes, on loopback
 """

@@ -1,44 +1,56 @@
-"""Nodes of Flotilla with the default settings, and its own client, which is `flotilla bench` of the same binary."""
-import http.client
+"""Topics and clients of a cluster. Its own client is `flotilla bench` of the same binary."""
+import contextlib
+import itertools
 import json
-from collections.abc import Sequence
+import re
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from . import machine
-from .cluster import NODE_COUNT, KafkaProtocolCluster
+from tests.deployment import Options
+
+from .cluster import NODE_COUNT, Cluster
 from .processes import Reading, RunError, run
 
 # Writing many gigabytes takes longer than other commands.
 BENCH_TIMEOUT_SECONDS = 900
 NO_SYNC_LIBRARY = "libeatmydata.so"
+TOPIC_NUMBERS = itertools.count(1)
 
 
-class Flotilla(KafkaProtocolCluster):
+class Flotilla(Cluster):
+    label = "Flotilla"
+
     def __init__(self, directory: Path, binary: Path, label: str = "Flotilla", *, node_count: int = NODE_COUNT, syncs: bool = True,
                  settings: Sequence[str] = ()) -> None:
-        free = machine.free_addresses(5 * node_count)
-        clients, peers, self.http_addresses, texts, kafkas = (free[kind::5] for kind in range(5))
-        members = ",".join(f"{at + 1}={peer}" for at, peer in enumerate(peers))
-        prefix = [] if syncs else ["env", f"LD_PRELOAD={NO_SYNC_LIBRARY}"]
-        super().__init__(directory, [
-            [*prefix, binary, "server", "--node-id", at + 1, "--data-dir", directory / f"node-{at + 1}", "--cluster-nodes", members,
-             "--listen-client", clients[at], "--listen-peer", peers[at], "--listen-http", self.http_addresses[at],
-             "--set", f"listen.text={texts[at]}", "--set", f"listen.kafka={kafkas[at]}", "--set", "listen.connect=off",
-             *(f"--set={setting}" for setting in settings)]
-            for at in range(node_count)
-        ])
-        self.binary, self.label, self.syncs = binary, label, syncs
-        self.addresses, self.kafka_addresses = ",".join(clients), ",".join(kafkas)
+        environment = {} if syncs else {"LD_PRELOAD": NO_SYNC_LIBRARY}
+        values = dict(setting.split("=", 1) for setting in settings)
+        super().__init__(directory, binary, Options(nodes=node_count, settings=values, environment=environment))
+        self.label = label
+        self.syncs = syncs
 
-    def wait_until_ready(self) -> None:
-        self.wait_until("the nodes of Flotilla are ready", lambda: all(map(is_ready, self.http_addresses)), 0.01)
+    def start(self) -> None:
+        super().start()
         if not self.syncs and not all("libeatmydata" in Path(f"/proc/{pid}/maps").read_text() for pid in self.pids()):
             raise RunError(f"{NO_SYNC_LIBRARY} is missing: install the Debian package libeatmydata1")
 
     def command(self, *arguments: object) -> list[object]:
         return [self.binary, "--bootstrap", self.addresses, "--output", "json", "--timeout", "60s", *arguments]
 
-    def create_topic(self, name: str, partitions: int, *, flushes: bool = True) -> None:
+    @contextlib.contextmanager
+    def topic(self, partitions: int) -> Iterator[str]:
+        """A new topic on all nodes."""
+        name = f"run{next(TOPIC_NUMBERS)}"
+        self.create_topic(name, partitions)
+        # A load that has one topic for all its runs is closed after the last one, or after a node has failed.
+        try:
+            yield name
+        except GeneratorExit:
+            with contextlib.suppress(RunError):
+                self.delete_topic(name)
+            raise
+        self.delete_topic(name)
+
+    def create_topic(self, name: str, partitions: int) -> None:
         run(*self.command("topic", "create", name, "--partitions", partitions))
         self.wait_for_leaders(name, partitions)
 
@@ -48,6 +60,26 @@ class Flotilla(KafkaProtocolCluster):
 
     def delete_topic(self, name: str) -> None:
         run(*self.command("topic", "delete", name, "--yes"))
+
+    def kcat(self, *arguments: object) -> str:
+        return run("kcat", "-b", self.kafka_addresses, *arguments)
+
+    def record_count(self, topic: str, partitions: int) -> int | None:
+        """The sum of the high watermarks, or None while a partition does not respond."""
+        try:
+            listed = self.kcat("-Q", *(f"-t{topic}:{partition}:-1" for partition in range(partitions)))
+        except RunError:
+            return None
+        # kcat prints an error of a partition after its offset.
+        offsets = re.findall(r"offset (\d+)$", listed, re.MULTILINE)
+        return sum(map(int, offsets)) if len(offsets) == partitions else None
+
+    def wait_for_leaders(self, topic: str, partitions: int) -> None:
+        self.wait_until(f"all partitions of {topic} respond", lambda: self.record_count(topic, partitions) is not None, 0.02)
+
+    def check_count(self, topic: str, partitions: int, expected: int) -> None:
+        if (found := self.record_count(topic, partitions)) != expected:
+            raise RunError(f"{self.label} has {found} records in {topic} instead of {expected}")
 
     def produce(self, topic: str, count: int, size: int = 1024, window: int = 4096, *options: object) -> Reading:
         return self.bench(count, "produce", "--topic", topic, "--record-size", size, "--window", window, *options)
@@ -68,14 +100,3 @@ def parse_report(printed: str) -> Reading:
     if not report["records"] or report.get("load", {}).get("records_failed"):
         raise RunError(f"records have failed: {printed}")
     return {"records": report["records"], "rate": report["records_per_second"], **report["latency_ms"]}
-
-
-def is_ready(address: str) -> bool:
-    connection = http.client.HTTPConnection(address, timeout=5)
-    try:
-        connection.request("GET", "/readyz")
-        return connection.getresponse().status == http.HTTPStatus.OK
-    except (OSError, http.client.HTTPException):
-        return False
-    finally:
-        connection.close()

@@ -137,7 +137,7 @@ def kill_until_finished(cluster: Flotilla, queue: str, workers: Workers, node_ki
             # Every third kill hits a node that does not deliver.
             at = (int(describe(cluster, queue)["node"]) - 1 + (node_kills % 3 == 2)) % NODE_COUNT
             print(f"  killing node {at + 1} after {delivered:,} jobs", file=sys.stderr, flush=True)
-            cluster.kill_node(at)
+            cluster.deployment.nodes[at].kill()
             restart_at = time.monotonic() + DOWN_SECONDS[node_kills % 2]
             node_kills += 1
     seconds = time.monotonic() - began

@@ -154,7 +154,7 @@ def leader_killed(session: Session, system: str) -> Readings:
         with cluster.topic(1) as topic:
             session.settle()
             producer, consumer = run(*tools.java(), "Silences", cluster.kafka_addresses, topic, *cluster.pids()).split()
-            cluster.start()
+            cluster.restart_killed()
         yield {"producer_silence": float(producer), "consumer_silence": float(consumer)}
 
 

@@ -47,9 +47,9 @@ def share_failover(session: Session, system: str) -> Readings:
                                                FAILOVER_RECORDS):
                     if line == "joined":
                         assert session.java.client
-                        session.java.client.send(cluster.nodes[delivering_node(cluster, topic, group) - 1].pid)
+                        session.java.client.send(cluster.pids()[delivering_node(cluster, topic, group) - 1])
             finally:
-                cluster.start()
+                cluster.restart_killed()
             cluster.wait_until("all replicas are in sync", lambda: are_in_sync(cluster), 0.5)
         yield parse_reading(line)
 

@@ -4,7 +4,7 @@ import http.client
 import json
 from typing import Any
 
-from . import machine, tools
+from . import tools
 from .flotilla import Flotilla
 from .loads import Readings
 from .processes import Reading, RunError, parse_reading, run
@@ -17,8 +17,8 @@ CONNECTIONS = 16
 
 def reads_by_id(session: Session, _: str) -> Readings:
     options = session.options
-    [address] = machine.free_addresses(1)
-    with Flotilla(session.new_directory(), options.binary, node_count=1, settings=[f"listen.registry={address}"]) as server:
+    with Flotilla(session.new_directory(), options.binary, node_count=1) as server:
+        address = server.deployment.nodes[0].address("registry")
         for number in range(1, SCHEMAS + 1):
             register(address, number)
 
