@@ -98,6 +98,13 @@ groups:
           summary: 'Node {{ $labels.instance }} restarts again and again'
           description: 'The last lines of its log have the cause. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#unstable-nodes'
+      - alert: FlotillaPanic
+        expr: increase(flotilla_node_panics_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'A task of node {{ $labels.instance }} has panicked'
+          description: 'This is a defect. Search its log for "panicked at", and report it. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#panics'
       - alert: FlotillaClusterMetricsMissing
         expr: >-
           max by (cluster) (flotilla_node_ready) == 1

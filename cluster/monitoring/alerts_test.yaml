@@ -133,6 +133,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaDiskSlow"}', value: 1}]
+  - name: Panic
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_panics_total', values: '0x10 1x50'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaPanic"}', value: 1}]
   - name: SealingFails
     interval: 1m
     input_series:
@@ -420,6 +428,7 @@ tests:
       - {series: 'flotilla_node_ready{instance="1"}', values: '1x38 0 1x20'}
       - {series: 'flotilla_node_ready{instance="2"}', values: '1x60'}
       - {series: 'process_start_time_seconds{job="flotilla"}', values: '0x38 2340x21'}
+      - {series: 'flotilla_node_panics_total', values: '0x60'}
       - {series: 'flotilla_cluster_survey_age_seconds', values: '5x60'}
       - {series: 'flotilla_cluster_survey_failed', values: '0x60'}
       - {series: 'flotilla_cluster_partitions', values: '12x60'}

@@ -61,39 +61,38 @@ impl Broker {
         let has_audit_log = node.config.has_audit_log;
         let audit_log = has_audit_log.then(|| Arc::new(AuditLog::new(node.clone())));
         let health = Health::default();
-        let tasks = &node.tasks;
-        tasks.spawn(reconcile::run(node.clone()));
-        tasks.spawn(joining::run(node.clone()));
-        tasks.spawn(clocks::run(node.clone()));
-        tasks.spawn(crate::controllers::deletion_clock::run(node.clone()));
-        tasks.spawn(retention::run(node.clone(), api.jobs.clone()));
-        tasks.spawn(compaction::run(node.clone()));
-        tasks.spawn(open_transactions::run(
+        node.spawn_loop(reconcile::run(node.clone()));
+        node.spawn_loop(joining::run(node.clone()));
+        node.spawn_loop(clocks::run(node.clone()));
+        node.spawn_loop(crate::controllers::deletion_clock::run(node.clone()));
+        node.spawn_loop(retention::run(node.clone(), api.jobs.clone()));
+        node.spawn_loop(compaction::run(node.clone()));
+        node.spawn_loop(open_transactions::run(
             node.clone(),
             api.transactions.clone(),
         ));
-        tasks.spawn(crate::controllers::archive::run(api.clone()));
-        tasks.spawn(leader_balance::run(node.clone()));
-        tasks.spawn(crate::controllers::lagging::run(node.clone()));
-        tasks.spawn(moves::run(node.clone()));
-        tasks.spawn(crate::controllers::quotas::run(
+        node.spawn_loop(crate::controllers::archive::run(api.clone()));
+        node.spawn_loop(leader_balance::run(node.clone()));
+        node.spawn_loop(crate::controllers::lagging::run(node.clone()));
+        node.spawn_loop(moves::run(node.clone()));
+        node.spawn_loop(crate::controllers::quotas::run(
             node.clone(),
             api.jobs.clone(),
         ));
-        tasks.spawn(upkeep::run(node.clone()));
-        tasks.spawn(zone::run(node.clone()));
-        tasks.spawn(metadata_members::run(node.clone()));
-        tasks.spawn(format_level::run(node.clone()));
-        tasks.spawn(kafka_address::run(node.clone()));
-        tasks.spawn(coordinators::run(node.clone(), api.sessions.clone()));
-        tasks.spawn(transactions::maintain(api.transactions.clone()));
-        tasks.spawn(services::run_checks(api.registry.clone()));
-        tasks.spawn(services::run_failover(api.registry.clone()));
-        tasks.spawn(services::store_traffic(api.messaging.clone()));
+        node.spawn_loop(upkeep::run(node.clone()));
+        node.spawn_loop(zone::run(node.clone()));
+        node.spawn_loop(metadata_members::run(node.clone()));
+        node.spawn_loop(format_level::run(node.clone()));
+        node.spawn_loop(kafka_address::run(node.clone()));
+        node.spawn_loop(coordinators::run(node.clone(), api.sessions.clone()));
+        node.spawn_loop(transactions::maintain(api.transactions.clone()));
+        node.spawn_loop(services::run_checks(api.registry.clone()));
+        node.spawn_loop(services::run_failover(api.registry.clone()));
+        node.spawn_loop(services::store_traffic(api.messaging.clone()));
         if let Some(log) = audit_log.clone() {
-            tasks.spawn(audit_writer::run(node.clone(), log, api.produce.clone()));
+            node.spawn_loop(audit_writer::run(node.clone(), log, api.produce.clone()));
         }
-        tasks.spawn(serving::report_health(node.clone(), health.clone()));
+        node.spawn_loop(serving::report_health(node.clone(), health.clone()));
         Ok(Self {
             node,
             api,
@@ -246,8 +245,7 @@ impl Broker {
         let (sender, receiver) = watch::channel(0);
         let stop = self.node.stop.clone();
         self.node
-            .tasks
-            .spawn(stop.run_until_cancelled_owned(async move {
+            .spawn_loop(stop.run_until_cancelled_owned(async move {
                 loop {
                     let topic = state
                         .borrow_and_update()

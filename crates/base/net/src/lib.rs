@@ -8,6 +8,8 @@
 //!
 //! The [`memory`] budget is here too, because most memory is held for connections, and is reclaimed by closing them.
 //!
+//! [`essential()`] marks the tasks whose panic stops the node.
+//!
 //! Dialling and TLS for clients are re-exported from `flotilla-dial`.
 //!
 //! All cryptography is provided by rustls with aws-lc-rs. TLS verifies a certificate before its names are read.
@@ -19,6 +21,7 @@ mod certificate;
 mod conditions;
 mod connection;
 mod database;
+mod essential;
 mod keyring;
 pub mod limits;
 mod listener;
@@ -36,6 +39,7 @@ pub use certificate::{CertificateNames, NodeDomain, RemoteCertificate};
 pub use conditions::{Condition, Conditions};
 pub use connection::{ConnectionHandle, PortFullError, Role};
 pub use database::{ClientIdentity, DatabaseTls, ServerCheck};
+pub use essential::{essential, is_in_essential_task};
 pub use flotilla_dial::{ClientTls, ClientTlsFiles, KeyFiles, Source, TlsError, connect_tcp};
 pub use keyring::{ClientCertificates, Keyring, KeyringFiles, PortKind, Security};
 pub use listener::{Connection, Listener, PortLimits, RefusalMessages};

@@ -11,6 +11,10 @@ mod error_code;
 mod ids;
 #[doc(hidden)]
 pub mod internal_names;
+#[doc(hidden)]
+pub mod invariant;
+#[doc(hidden)]
+pub mod kafka_user;
 mod key_hash;
 pub mod limits;
 mod lineage;

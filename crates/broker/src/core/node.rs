@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use flotilla_identity::IssuersError;
+use flotilla_net::essential;
 use flotilla_protocol::{ApiError, LeaderHint};
 use flotilla_raft::{Leadership, Partition, RaftNode};
 use flotilla_state::limits::REPLICATION_FACTOR_DEFAULT;
@@ -217,6 +218,14 @@ impl Node {
             return Err(shutting_down());
         }
         Ok(())
+    }
+
+    /// Runs a background loop. Nothing would take over its work, so its panic stops the node.
+    pub(crate) fn spawn_loop<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) {
+        self.tasks.spawn(essential(task));
     }
 
     /// Reports a failure that requires the node to stop. Only the first one is kept.

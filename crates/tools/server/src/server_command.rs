@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_cli::OutputFormat;
+use flotilla_net::essential;
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 
@@ -65,7 +66,8 @@ fn start(config: &ServerConfig, supervised: bool) -> anyhow::Result<()> {
     let ended = runtime.block_on(async {
         let stop_signals = StopSignals::listen(supervised)?;
         let reload_signal = ReloadSignal::listen()?;
-        Box::pin(node::run(config, recorder, stop_signals, reload_signal)).await?;
+        let running = Box::pin(node::run(config, recorder, stop_signals, reload_signal));
+        essential(running).await?;
         anyhow::Ok(())
     });
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);

@@ -8,8 +8,8 @@ use flotilla_client::{
     Client, ClientError, ErrorCode, PartitionIndex, ProducerOwner, SourceWriter, TopicName,
 };
 use flotilla_types::ErrorChain;
+use flotilla_worker::Tasks;
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 
 use crate::dead_letter::DeadLetters;
 use crate::error::is_takeover;
@@ -48,7 +48,7 @@ pub(crate) struct LaneContext {
 pub(crate) struct Lanes {
     context: LaneContext,
     lanes: BTreeMap<(TopicName, PartitionIndex), mpsc::UnboundedSender<Group>>,
-    tasks: JoinSet<()>,
+    tasks: Tasks<()>,
 }
 
 impl Lanes {
@@ -56,7 +56,7 @@ impl Lanes {
         Self {
             context,
             lanes: BTreeMap::new(),
-            tasks: JoinSet::new(),
+            tasks: Tasks::new(),
         }
     }
 

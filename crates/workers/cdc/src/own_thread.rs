@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::thread;
 
+use flotilla_worker::child_task;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -30,6 +31,7 @@ pub(crate) async fn on_own_thread<T: Send + 'static>(
     work: impl Future<Output = Result<T, CaptureError>> + Send + 'static,
 ) -> Result<T, CaptureError> {
     let (mut sender, result) = oneshot::channel();
+    let work = child_task(work);
     let node = Handle::current();
     let is_stopped = Arc::new(Mutex::new(false));
     let stop = StopOnDrop(Arc::clone(&is_stopped));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use flotilla_client::ConsumerRecord;
 use flotilla_compute::{Share, is_abandoned};
 use flotilla_filter::{Facts, Filter, OverBudget};
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 use tokio::task::coop::consume_budget;
 
 use crate::backlog::{Backlog, Message, Operation};
@@ -19,7 +19,7 @@ const FILTERING_MAX: usize = 4;
 
 pub(crate) struct Filtering {
     share: Share,
-    tasks: JoinSet<Filtered>,
+    tasks: Tasks<Filtered>,
 }
 
 /// The result of [`Filtering::check`].
@@ -42,7 +42,7 @@ pub(crate) struct Filtered {
 
 impl Filtering {
     pub(crate) fn new(share: Share) -> Self {
-        let tasks = JoinSet::new();
+        let tasks = Tasks::new();
         Self { share, tasks }
     }
 
@@ -79,7 +79,7 @@ impl Filtering {
 
     /// The next result, or `None` if no message is being filtered. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Filtered> {
-        self.tasks.join_next().await?.ok()
+        self.tasks.join_next().await
     }
 }
 

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 
 use crate::context::Context;
 
 /// Makes one change at a time. A change is dropped if it fails or another one is in progress, so callers repeat it.
 pub(crate) struct MetadataChanges {
     context: Arc<Context>,
-    tasks: JoinSet<()>,
+    tasks: Tasks<()>,
 }
 
 impl MetadataChanges {
     pub(crate) fn new(context: Arc<Context>) -> Self {
-        let tasks = JoinSet::new();
+        let tasks = Tasks::new();
         Self { context, tasks }
     }
 
@@ -49,6 +49,6 @@ impl MetadataChanges {
 
     /// Waits until the change has ended. Returns `None` if there is none. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<()> {
-        self.tasks.join_next().await.map(drop)
+        self.tasks.join_next().await
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use flotilla_client::{ClientError, FetchOptions, Offset, OffsetSpec};
 use flotilla_protocol::limits::SCHEDULED_DEDUPLICATION_MS_MAX;
 use flotilla_protocol::scheduled_topic;
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 use tokio::time::Instant;
 
 use crate::context::Context;
@@ -22,7 +22,7 @@ pub(crate) struct Cleanup {
     /// The log start offset, as far as it is known.
     log_start: Offset,
     next_at: Instant,
-    running: JoinSet<Result<Cleaned, ClientError>>,
+    running: Tasks<Result<Cleaned, ClientError>>,
 }
 
 struct Cleaned {
@@ -36,7 +36,7 @@ impl Cleanup {
         Self {
             log_start: Offset::ZERO,
             next_at: Instant::now() + INTERVAL,
-            running: JoinSet::new(),
+            running: Tasks::new(),
         }
     }
 
@@ -44,14 +44,14 @@ impl Cleanup {
     /// index needs.
     pub(crate) fn poll(&mut self, index: &mut Index, needed: Offset) -> bool {
         match self.running.try_join_next() {
-            Some(Ok(Ok(cleaned))) => {
+            Some(Ok(cleaned)) => {
                 self.log_start = cleaned.log_start;
                 index.canceled = index.canceled.split_off(&cleaned.expired_end);
             }
-            Some(Ok(Err(error))) => {
+            Some(Err(error)) => {
                 tracing::debug!(%error, "published messages stay in the log for now");
             }
-            Some(Err(_)) | None => {}
+            None => {}
         }
         let has_work = needed > self.log_start || !index.canceled.is_empty();
         let is_due = has_work && self.running.is_empty() && Instant::now() >= self.next_at;

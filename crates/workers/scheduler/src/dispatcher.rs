@@ -17,9 +17,8 @@ use flotilla_client::{
 };
 use flotilla_protocol::internal::v1::ScheduleAnswer;
 use flotilla_protocol::scheduled_topic;
-use flotilla_worker::{Journal, receive_questions};
+use flotilla_worker::{Journal, Tasks, receive_questions};
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
@@ -63,18 +62,18 @@ pub(crate) struct Dispatcher {
     /// The end of the log at the takeover. Nothing is published until it is read, because an unread message may be due first.
     first_log_end: Offset,
     /// Reads the messages that an earlier owner has indexed.
-    inheriting: JoinSet<Result<Inherited, ClientError>>,
+    inheriting: Tasks<Result<Inherited, ClientError>>,
     pending: BTreeMap<u64, Vec<Pending>>,
     /// Rounds in progress by topic, from their preparation on.
     busy: BTreeMap<TopicName, usize>,
     /// When topics whose messages could not be read are tried again, in milliseconds since 1970.
     retry_at_ms: BTreeMap<TopicName, i64>,
-    preparing: JoinSet<(TopicName, Result<Prepared, ClientError>)>,
-    publishing: JoinSet<Result<Publishing, ClientError>>,
+    preparing: Tasks<(TopicName, Result<Prepared, ClientError>)>,
+    publishing: Tasks<Result<Publishing, ClientError>>,
     writers: BTreeMap<(TopicName, PartitionIndex), SourceWriter>,
     /// Receives questions and sends replies.
-    side_tasks: JoinSet<()>,
-    copying: JoinSet<Result<(), ClientError>>,
+    side_tasks: Tasks<()>,
+    copying: Tasks<Result<(), ClientError>>,
     replies: Replies,
     /// Questions about messages that may not be read yet, and until when they wait.
     early: Vec<(Instant, JobQuestion)>,
@@ -104,18 +103,18 @@ impl Dispatcher {
             cleanup: Cleanup::new(),
             last_cancel: 0,
             first_log_end,
-            inheriting: JoinSet::new(),
+            inheriting: Tasks::new(),
             context,
             journal,
             log,
             pending: BTreeMap::new(),
             busy: BTreeMap::new(),
             retry_at_ms: BTreeMap::new(),
-            preparing: JoinSet::new(),
-            publishing: JoinSet::new(),
+            preparing: Tasks::new(),
+            publishing: Tasks::new(),
             writers: BTreeMap::new(),
-            side_tasks: JoinSet::new(),
-            copying: JoinSet::new(),
+            side_tasks: Tasks::new(),
+            copying: Tasks::new(),
             early: Vec::new(),
             index,
         };
@@ -163,14 +162,14 @@ impl Dispatcher {
                     saved?;
                     self.on_saved();
                 }
-                Some(Ok((topic, prepared))) = self.preparing.join_next() => self.on_prepared(&topic, prepared),
-                Some(Ok(published)) = self.publishing.join_next() => self.on_published(published?),
+                Some((topic, prepared)) = self.preparing.join_next() => self.on_prepared(&topic, prepared),
+                Some(published) = self.publishing.join_next() => self.on_published(published?),
                 records = self.log.poll(READ_AT_A_TIME), if may_read => self.on_read(&records?),
-                Some(Ok(inherited)) = self.inheriting.join_next() => self.on_inherited(inherited),
+                Some(inherited) = self.inheriting.join_next() => self.on_inherited(inherited),
                 Some(question) = asked.recv() => self.on_question(question, Instant::now() + QUESTION_TIMEOUT),
-                Some(_) = self.side_tasks.join_next() => {}
+                Some(()) = self.side_tasks.join_next() => {}
                 Some(copied) = self.copying.join_next() => {
-                    if let Ok(Err(error)) = copied {
+                    if let Err(error) = copied {
                         tracing::debug!(%error, "cannot copy waiting messages: trying again later");
                     }
                 }
@@ -419,7 +418,7 @@ impl Dispatcher {
                     saved?;
                     self.on_saved();
                 }
-                Some(Ok(published)) = self.publishing.join_next() => self.on_published(published?),
+                Some(published) = self.publishing.join_next() => self.on_published(published?),
             }
         }
         Ok(())

@@ -10,6 +10,8 @@ use flotilla_client::{
 use tokio::time::{Duration, Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::tasks::spawn_child;
+
 /// A snapshot is written after this many bytes of events, and not before they are twice as large as the previous snapshot.
 /// This limits how much a successor has to replay, and how much is written for it.
 const SNAPSHOT_INTERVAL_BYTES: usize = 512 << 10;
@@ -261,7 +263,7 @@ impl<P: Progress> Journal<P> {
                         events: 0,
                     };
                     let deletion = drop_before(self.client.clone(), self.place.clone(), offset);
-                    self.deletion = Some(AbortOnDropHandle::new(tokio::spawn(deletion)));
+                    self.deletion = Some(spawn_child(deletion));
                 }
             }
             Err(error) if error.code() == ErrorCode::ProducerFenced => return Err(error),

@@ -11,6 +11,7 @@
 //! take it if the nodes ahead of them are down. A failed owner is replaced after its session timeout.
 //!
 //! The owner appends the events of its state to a topic, see [`Journal`]. The next owner restores the state from there.
+//! After a panic in the work or in one of its [`Tasks`], the job is released and starts again.
 //! Work that stops one owner after the other is parked.
 //!
 //! This crate is independent of the kind of work.
@@ -23,10 +24,12 @@ mod parking;
 mod questions;
 mod rank;
 mod supervisor;
+mod tasks;
 mod work;
 
 pub use clock::Clock;
 pub use journal::{Entry, Incarnation, Journal, JournalPlace, MissedRecoveries, Progress};
 pub use questions::receive_questions;
 pub use supervisor::{Configured, Supervisor};
+pub use tasks::{Tasks, child_task, spawn_child};
 pub use work::{Assignment, Work};

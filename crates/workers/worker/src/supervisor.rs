@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use flotilla_client::{Client, ClientError, JobConfig, JobName, JobOwnership, NodeId};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::parking::run_guarded;
 use crate::rank::rank;
+use crate::tasks::{Tasks, catch_panics};
 use crate::work::{Assignment, Work};
 
 /// Interval between checks for free jobs.
@@ -41,7 +41,7 @@ pub struct Supervisor<W: Work> {
     node: NodeId,
     configured: watch::Receiver<Arc<Configured<W::Config>>>,
     running: BTreeMap<JobName, Running<W::Config>>,
-    tasks: JoinSet<JobName>,
+    tasks: Tasks<JobName>,
     /// When this node first saw the job without an owner.
     free_since: BTreeMap<JobName, Instant>,
     nodes: Nodes,
@@ -73,7 +73,7 @@ impl<W: Work> Supervisor<W> {
             node,
             configured,
             running: BTreeMap::new(),
-            tasks: JoinSet::new(),
+            tasks: Tasks::new(),
             free_since: BTreeMap::new(),
             nodes: Nodes::default(),
         }
@@ -87,7 +87,7 @@ impl<W: Work> Supervisor<W> {
             tokio::select! {
                 () = stop.cancelled() => break,
                 Ok(()) = self.configured.changed() => self.follow_configuration(),
-                Some(ended) = self.tasks.join_next() => self.forget(ended.ok()),
+                Some(job) = self.tasks.join_next() => drop(self.running.remove(&job)),
                 _ = ticks.tick() => {
                     let look = self.look();
                     if let Some(Err(error)) = stop.run_until_cancelled(look).await {
@@ -116,18 +116,6 @@ impl<W: Work> Supervisor<W> {
                 }
                 None => running.stop.cancel(),
             }
-        }
-    }
-
-    fn forget(&mut self, job: Option<JobName>) {
-        match job {
-            Some(job) => {
-                self.running.remove(&job);
-            }
-            // The result of a panicked task does not contain the job name.
-            None => self
-                .running
-                .retain(|_, running| !running.config.is_closed()),
         }
     }
 
@@ -160,12 +148,12 @@ impl<W: Work> Supervisor<W> {
             }
         }
         for jobs in free.chunks(ACQUIRED_MAX) {
-            let mut acquiring = JoinSet::new();
+            let mut acquiring = Tasks::new();
             for job in jobs {
                 acquiring.spawn(acquire(self.client.clone(), self.node, (*job).clone()));
             }
             while let Some(acquired) = acquiring.join_next().await {
-                if let Ok((job, Some(ownership))) = acquired {
+                if let (job, Some(ownership)) = acquired {
                     self.start(&job, &configured[&job], ownership);
                 }
             }
@@ -201,7 +189,11 @@ impl<W: Work> Supervisor<W> {
         let client = self.client.clone();
         self.tasks.spawn(async move {
             tokio::select! {
-                () = run_guarded(work, client, assignment) => {}
+                ended = catch_panics(Box::pin(run_guarded(work, client, assignment))) => {
+                    if ended.is_err() {
+                        tracing::error!(job = %job_name, "work starts again after a panic");
+                    }
+                }
                 () = ownership.lost() => {
                     tracing::warn!(job = %job_name, "another node may have taken over: this one stops");
                 }

@@ -43,8 +43,7 @@ impl ScheduleLoad {
         let mut counted = self.0.lock();
         if counted.started_at.is_none_or(|at| at.elapsed() >= INTERVAL) {
             counted.started_at = Some(Instant::now());
-            node.tasks
-                .spawn(Arc::clone(self).count_waiting(Arc::clone(jobs)));
+            node.spawn_loop(Arc::clone(self).count_waiting(Arc::clone(jobs)));
         }
         choose(&counted.waiting, required)
     }

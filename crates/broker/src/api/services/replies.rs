@@ -107,8 +107,7 @@ pub(super) async fn expect(
     require_topic(node).await?;
     replies.follows.call_once(|| {
         let following = follow(Arc::clone(node), Arc::clone(replies), since(node.now()));
-        node.tasks
-            .spawn(node.stop.clone().run_until_cancelled_owned(following));
+        node.spawn_loop(node.stop.clone().run_until_cancelled_owned(following));
     });
     let (sender, reply) = oneshot::channel();
     let number = replies.numbers.fetch_add(1, Ordering::Relaxed);

@@ -40,6 +40,11 @@ impl Exclusion {
         excluded_by.is_none() || last >= excluded_by
     }
 
+    /// Whether `membership` is older than the one that removed the replica.
+    pub(crate) fn outdates(&self, membership: &StoredMembership) -> bool {
+        *membership.log_id() < *self.0.lock()
+    }
+
     /// Ends the exclusion if `membership`, the last one in the log of the replica, is newer. Returns whether this
     /// call ended it.
     pub(crate) fn end_by(&self, membership: &StoredMembership) -> bool {
@@ -74,6 +79,8 @@ mod tests {
         assert!(!exclusion.end_by(&StoredMembership::default()));
         assert!(!exclusion.end_by(&membership(7)));
         assert!(exclusion.holds());
+        assert!(exclusion.outdates(&membership(6)));
+        assert!(!exclusion.outdates(&membership(7)));
         assert!(exclusion.end_by(&membership(8)));
         assert!(!exclusion.holds());
         assert!(!exclusion.end_by(&membership(9)), "it was over before");

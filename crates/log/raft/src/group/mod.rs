@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_storage::GroupLog;
-use flotilla_types::{Defect, LeaderEpoch, LogIndex, NodeId, RaftGroupId, Term};
+use flotilla_types::{Defect, LeaderEpoch, LogIndex, NodeId, RaftGroupId, Term, invariant};
 use futures::future::BoxFuture;
 use openraft::async_runtime::{Instant, WatchReceiver};
 use openraft::errors::{ClientWriteError, ForwardReason};
@@ -44,7 +44,7 @@ use crate::log_store::AppendTimes;
 use crate::machine::Raft;
 use crate::opaque::Opaque;
 use crate::type_config::{
-    Callback, Command, CommittedLeaderId, Reply, StoredMembership, TypeConfig, Vote,
+    Callback, Command, CommittedLeaderId, RaftLogId, Reply, StoredMembership, TypeConfig, Vote,
 };
 
 /// An election that takes longer than this has probably failed.
@@ -341,8 +341,13 @@ impl Group {
         })
     }
 
-    /// Handles the announcement of a transfer by the leader. Returns false if the group has stopped.
+    /// Handles the announcement of a transfer by the leader. Returns false if the group has stopped, or if this replica is
+    /// the successor and must not stand yet.
     pub(crate) async fn follow_transfer(&self, request: TransferLeaderRequest<TypeConfig>) -> bool {
+        let is_successor = *request.to_node_id() == self.node.get();
+        if is_successor && self.exclusion.outdates(&self.effective_membership()) {
+            return false;
+        }
         // Another replica stands only if the successor fails.
         self.note_vacated(request.from_leader().leader_id.term);
         self.postpone_candidacy(self.lease());
@@ -362,6 +367,26 @@ impl Group {
     pub(crate) async fn stopped(&self) {
         let mut metrics = self.raft.server_metrics();
         while metrics.changed().await.is_ok() {}
+    }
+
+    /// Whether `id` has a later term than the last applied entry, although it is not behind that entry.
+    pub(crate) fn contradicts_applied(&self, id: RaftLogId) -> bool {
+        let applied = self.raft.metrics().borrow_watched().last_applied;
+        applied.is_some_and(|applied| id > applied && id.index <= applied.index)
+    }
+
+    /// Checks that this replica does not lead with a membership from before its removal.
+    pub(crate) fn assert_exclusion_is_respected(&self) {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let leads = metrics.state == openraft::ServerState::Leader;
+        invariant!(
+            12,
+            !leads || !self.exclusion.outdates(&metrics.membership_config),
+            "this node leads group {} with the membership at {:?}, although a later one has removed it",
+            self.id,
+            metrics.membership_config.log_id()
+        );
     }
 
     /// The membership of the last entry that has one, committed or not.

@@ -5,6 +5,7 @@
 
 mod append_times;
 mod group_commit;
+mod invariants;
 mod pace;
 
 #[cfg(test)]
@@ -25,6 +26,11 @@ use tokio::sync::oneshot;
 
 pub(crate) use self::append_times::AppendTimes;
 pub(crate) use self::group_commit::GroupCommit;
+pub(crate) use self::invariants::MachineProgress;
+use self::invariants::{
+    assert_append_extends, assert_snapshot_covers_purge, assert_truncation_spares_applied,
+    assert_vote_advances,
+};
 pub(crate) use self::pace::Pace;
 use crate::blocking::blocking;
 use crate::codec::{decode_vote, encode_vote, from_log_id, from_stored, to_log_id, to_stored};
@@ -46,6 +52,8 @@ pub(crate) struct LogStore {
     /// Rate limit for entries that are not in memory and are read for followers.
     catch_up: Pace,
     gaps: Gaps,
+    /// `None` in the conformance suite, which changes a log without regard to its state machine.
+    machine: Option<Arc<dyn MachineProgress>>,
     pub(crate) append_times: Arc<AppendTimes>,
 }
 
@@ -59,12 +67,18 @@ pub(crate) enum Gaps {
 }
 
 impl LogStore {
-    pub(crate) fn new(log: GroupLog, group_commit: Arc<GroupCommit>, catch_up: Pace) -> Self {
+    pub(crate) fn new(
+        log: GroupLog,
+        group_commit: Arc<GroupCommit>,
+        catch_up: Pace,
+        machine: Arc<dyn MachineProgress>,
+    ) -> Self {
         Self {
             log,
             group_commit,
             catch_up,
             gaps: Gaps::Refused,
+            machine: Some(machine),
             append_times: Arc::default(),
         }
     }
@@ -76,6 +90,7 @@ impl LogStore {
             group_commit,
             catch_up: Pace::new(0),
             gaps: Gaps::Allowed,
+            machine: None,
             append_times: Arc::default(),
         }
     }
@@ -298,6 +313,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if Defect::VoteNotStored.is_planted() {
             return Ok(());
         }
+        if let Some(stored) = self.read_vote().await? {
+            assert_vote_advances(self.log.id(), stored, *vote);
+        }
         let (done, durable) = completion();
         self.log.save_vote(encode_vote(vote), done);
         if Defect::VoteBeforeSync.is_planted() {
@@ -315,6 +333,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
         self.catch_up.note_intake(bytes);
         if let Some(first) = entries.first() {
+            assert_append_extends(&self.log, first);
             self.append_times
                 .note(first.id.index.get(), tokio::time::Instant::now());
         }
@@ -337,12 +356,18 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // There is no need to wait: the journal is a single queue, so later appends are written after this
         // truncation.
         let first_removed = last_log_id.map_or(0, |id| id.index + 1);
+        if let Some(machine) = &self.machine {
+            assert_truncation_spares_applied(self.log.id(), &**machine, first_removed);
+        }
         let (done, _) = completion();
         self.log.truncate_from(LogIndex::new(first_removed), done);
         Ok(())
     }
 
     async fn purge(&mut self, log_id: RaftLogId) -> io::Result<()> {
+        if let Some(machine) = &self.machine {
+            assert_snapshot_covers_purge(self.log.id(), &**machine, log_id.index);
+        }
         let (done, _) = completion();
         self.log.purge_to(to_log_id(&log_id), done);
         Ok(())

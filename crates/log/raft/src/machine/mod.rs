@@ -27,7 +27,7 @@ pub(crate) use replay::{Replayed, replay_partition, replay_small};
 pub(crate) use small::{CoordinatorCell, MetadataCell};
 
 use crate::blocking::blocking;
-use crate::log_store::Gaps;
+use crate::log_store::{Gaps, MachineProgress};
 use crate::rows::Image;
 use crate::type_config::{
     Payload, RaftLogId, Reply, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
@@ -109,6 +109,20 @@ impl Machine {
             Self::Partition(cell) => cell.install(image).await,
             Self::Metadata(cell) => cell.install(image).await,
             Self::Coordinator(cell) => cell.install(image).await,
+        }
+    }
+}
+
+impl MachineProgress for Machine {
+    fn applied_index(&self) -> Option<u64> {
+        self.applied_id().map(|id| id.index)
+    }
+
+    fn snapshot_index(&self) -> Option<u64> {
+        match self {
+            Self::Partition(cell) => cell.snapshot_index(),
+            Self::Metadata(cell) => cell.snapshot_index(),
+            Self::Coordinator(cell) => cell.snapshot_index(),
         }
     }
 }

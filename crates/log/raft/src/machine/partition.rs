@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flotilla_state::partition::{PartitionCommand, PartitionState};
 use flotilla_storage::{Completion, GroupLog, Row};
-use flotilla_types::{Defect, LogIndex, Offset, Term, Timestamp};
+use flotilla_types::{Defect, LogIndex, Offset, Term, Timestamp, invariant};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use tokio::sync::{Notify, watch};
 
@@ -200,6 +200,10 @@ impl PartitionCell {
         self.inner.read().applied
     }
 
+    pub(super) fn snapshot_index(&self) -> Option<u64> {
+        self.inner.read().snapshot.map(LogIndex::get)
+    }
+
     /// Like [`Self::with_state`], with the index of that entry.
     pub(crate) fn with_applied<R>(&self, look: impl FnOnce(&PartitionState, u64) -> R) -> R {
         let inner = self.inner.read();
@@ -305,6 +309,14 @@ impl PartitionCell {
 
     pub(super) fn apply(&self, id: RaftLogId, payload: &Payload) -> io::Result<Reply> {
         let mut inner = self.inner.write();
+        let expected = inner.applied.map_or(0, |applied| applied.index + 1);
+        invariant!(
+            3,
+            id.index == expected,
+            "group {} applies entry {} instead of entry {expected}",
+            self.log.id(),
+            id.index
+        );
         inner.applied = Some(id);
         inner.unsaved.dirty = true;
         match payload {
@@ -337,6 +349,13 @@ impl PartitionCell {
             (inner.published(), boundaries, save)
         };
         self.published.send_if_modified(|current| {
+            invariant!(
+                6,
+                current.applied <= published.applied
+                    && current.high_watermark <= published.high_watermark,
+                "readers of group {} see it go back from {current:?} to {published:?}",
+                self.log.id()
+            );
             let changed = *current != published;
             *current = published;
             changed
@@ -446,6 +465,13 @@ impl PartitionCell {
             .ok_or_else(|| io::Error::other("the checkpoint does not contain its log ID"))?;
         let index = LogIndex::new(applied.index);
         let _turn = self.replacing.lock().await;
+        let high_watermark = self.published().high_watermark;
+        if state.next_offset() < high_watermark {
+            return Err(io::Error::other(format!(
+                "the checkpoint of the leader ends at offset {}, but this replica has committed records up to {high_watermark}",
+                state.next_offset()
+            )));
+        }
         let encoded = image.encode();
         let rows = vec![
             delete(all_offset_index_keys()),

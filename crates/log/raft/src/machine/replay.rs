@@ -10,7 +10,7 @@ use flotilla_storage::GroupLog;
 use flotilla_types::{LogIndex, Offset, Timestamp};
 
 use super::small::{SmallCell, SmallState};
-use super::{PartitionCell, read_row};
+use super::{PartitionCell, check_continuity, read_row};
 use crate::blocking::blocking;
 use crate::codec::{decode_log_id, from_stored, to_log_id};
 use crate::rows::INSTALLED;
@@ -107,6 +107,7 @@ async fn apply_rest(
             }
             for entry in entries {
                 let entry = from_stored(entry).map_err(io::Error::other)?;
+                check_continuity(applied, entry.log_id)?;
                 apply(entry.log_id, &entry.payload)?;
                 applied = Some(entry.log_id);
             }

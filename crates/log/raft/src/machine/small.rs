@@ -7,7 +7,7 @@ use bytes::Bytes;
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorState};
 use flotilla_state::metadata::{MetadataCommand, MetadataState};
 use flotilla_storage::{GroupLog, Row};
-use flotilla_types::{LogIndex, Term};
+use flotilla_types::{LogIndex, Term, invariant};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -189,7 +189,14 @@ impl<S: SmallState> SmallCell<S> {
             changed
         });
         if let Some(applied) = applied {
-            self.applied_index.send_replace(applied.index);
+            let before = self.applied_index.send_replace(applied.index);
+            invariant!(
+                3,
+                before <= applied.index,
+                "the applied index of group {} falls from {before} to {}",
+                self.log.id(),
+                applied.index
+            );
             let term = Some(Term::new(applied.leader_id.term));
             self.applied_term.send_if_modified(|current| {
                 let changed = *current != term;
@@ -228,6 +235,11 @@ impl<S: SmallState> SmallCell<S> {
         let after = applied.filter(|applied| Some(*applied) <= last);
         self.save(&image, after).await?;
         Ok(image)
+    }
+
+    pub(super) fn snapshot_index(&self) -> Option<u64> {
+        let inner = self.inner.lock();
+        inner.image.as_ref()?.applied.map(|id| id.index)
     }
 
     pub(super) fn current_image(&self) -> Option<Image> {

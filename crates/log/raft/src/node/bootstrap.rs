@@ -33,7 +33,7 @@ impl RaftNode {
         if group.exclusion.holds() {
             return;
         }
-        self.tasks.lock().spawn(async move {
+        self.spawn(async move {
             let voters = replicas.iter().map(|id| id.get()).collect();
             begin(&group, &voters, is_preferred, timeout).await;
             leave_lost_term(&group, timeout).await;
@@ -102,7 +102,7 @@ impl RaftNode {
         let node = Arc::downgrade(self);
         let timeout = Duration::from_millis(self.config.birth_patience_ms);
         let lone_wait = Duration::from_millis(self.config.lone_founder_wait_ms);
-        self.tasks.lock().spawn(async move {
+        self.spawn(async move {
             let others = founders.len() - 1;
             if others == 0 && !lone_wait.is_zero() {
                 // No count is reached, so this ends early only if a cluster is met.

@@ -159,7 +159,7 @@ impl RaftNode {
         let node = Arc::downgrade(self);
         let mut state = metadata.watch();
         let mut stored = state.borrow_and_update().clone();
-        self.tasks.lock().spawn(async move {
+        self.spawn(async move {
             while state.changed().await.is_ok() {
                 let now = state.borrow_and_update().clone();
                 if identity_of(&now) == identity_of(&stored) && has_same_access(&now, &stored) {

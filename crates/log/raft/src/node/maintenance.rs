@@ -40,7 +40,7 @@ impl RaftNode {
     {
         let weak = Arc::downgrade(self);
         let every = Duration::from_millis(self.config.save_interval_ms);
-        self.tasks.lock().spawn(async move {
+        self.spawn(async move {
             let mut ticks = interval(every);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
@@ -71,6 +71,7 @@ impl RaftNode {
             .select(|group| includes_idle || !group.is_quiet())
         {
             let group = replica.group();
+            group.assert_exclusion_is_respected();
             self.end_exclusion(&replica).await;
             if let Some(failure) = group.failure() {
                 if self.storage.damaged_groups().contains(&group.id) {

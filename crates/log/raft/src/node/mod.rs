@@ -28,6 +28,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use flotilla_net::essential;
 use flotilla_state::metadata::FormatLevel;
 use flotilla_storage::{Storage, StorageError};
 use flotilla_types::{Lineage, NodeId, RaftGroupId};
@@ -179,7 +180,7 @@ impl RaftNode {
             storage,
         });
         let committing = node.group_commit.start(node.storage.clone());
-        node.tasks.lock().spawn(committing);
+        node.spawn(committing);
         node.watch_storage();
         node.watch_damage();
         node.stop_on_rejection();
@@ -394,6 +395,7 @@ impl RaftNode {
             log.clone(),
             self.group_commit.clone(),
             self.catch_up.for_group(),
+            Arc::new(machine.clone()),
         );
         let append_times = store.append_times.clone();
         let raft = Raft::new(
@@ -424,6 +426,11 @@ impl RaftNode {
         Ok(parts.into())
     }
 
+    /// Runs a task until the shutdown. Its panic stops the node.
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.lock().spawn(essential(task));
+    }
+
     fn watch_storage(&self) {
         let failure = self.failure.clone();
         self.storage.on_failure(Box::new(move |error| {
@@ -436,7 +443,7 @@ impl RaftNode {
     fn stop_on_rejection(&self) {
         let failure = self.failure.clone();
         let mut rejection = self.credentials.watch_rejection();
-        self.tasks.lock().spawn(async move {
+        self.spawn(async move {
             if let Ok(reason) = rejection.wait_for(Option::is_some).await {
                 failure.send_replace(reason.clone());
             }

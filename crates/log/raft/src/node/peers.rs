@@ -64,7 +64,7 @@ impl RaftNode {
     /// Uses the addresses in greetings. Until this node has registered, they also name nodes that it does not know.
     pub(super) fn follow_announcements(self: &Arc<Self>) {
         let (node, credentials) = (Arc::downgrade(self), self.credentials.clone());
-        self.tasks.lock().spawn(async move {
+        self.spawn(async move {
             loop {
                 let news = credentials.addresses.news().await;
                 let Some(node) = node.upgrade() else { return };
@@ -149,17 +149,16 @@ impl RaftNode {
 
     /// Detects when the process of the peer starts, ends and stops responding.
     fn watch_peer(&self, link: &Arc<PeerLink>) {
-        let mut tasks = self.tasks.lock();
         let state = link.state();
         let absences = self.links.absences.clone();
-        tasks.spawn(watch_state(link.peer, state, self.groups.clone(), absences));
-        tasks.spawn(keep_pinging(
+        self.spawn(watch_state(link.peer, state, self.groups.clone(), absences));
+        self.spawn(keep_pinging(
             Arc::downgrade(link),
             self.links.clone(),
             self.groups.clone(),
             self.timing.clone(),
         ));
-        tasks.spawn(keep_probing(self.this.clone(), Arc::downgrade(link)));
+        self.spawn(keep_probing(self.this.clone(), Arc::downgrade(link)));
     }
 
     /// Opens a separate connection to a peer, for forwarded requests. A peer of another cluster gets none.

@@ -30,7 +30,7 @@ impl RaftNode {
             let recent_writes =
                 RecentWrites::new(Duration::from_millis(self.config.stay_active_ms));
             let quiescing = run(Arc::downgrade(self), idle_timeout, recent_writes);
-            self.tasks.lock().spawn(quiescing);
+            self.spawn(quiescing);
         }
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_storage::Row;
-use flotilla_types::{NodeId, RaftGroupId};
+use flotilla_types::{NodeId, RaftGroupId, invariant};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -115,7 +115,7 @@ impl RaftNode {
         }));
         let weak = Arc::downgrade(self);
         let damage = self.damage.clone();
-        self.tasks.lock().spawn(async move {
+        self.spawn(async move {
             loop {
                 damage.notified().await;
                 let Some(node) = weak.upgrade() else { return };
@@ -202,7 +202,7 @@ impl RaftNode {
         let group = spec.id;
         tracing::warn!(%group, "a replica is parked until it is rebuilt");
         let rebuild = rebuild(Arc::downgrade(self), spec);
-        self.tasks.lock().spawn(rebuild);
+        self.spawn(rebuild);
     }
 
     /// Tries the next step.
@@ -273,6 +273,11 @@ impl RaftNode {
         id: RaftGroupId,
         excluded_by: RaftLogId,
     ) -> std::io::Result<()> {
+        invariant!(
+            10,
+            !self.has_opened(id),
+            "the replica of group {id} is emptied while it can still vote and acknowledge"
+        );
         self.store_exclusion(id, excluded_by).await?;
         let (done, durable) = completion();
         self.storage.reset_group(id, done);

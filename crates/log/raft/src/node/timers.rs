@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use flotilla_net::essential;
 use flotilla_types::RaftGroupId;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -41,7 +42,7 @@ impl RaftNode {
             campaigns: JoinSet::new(),
         };
         let running = timers.run(Arc::downgrade(self), self.activated.clone());
-        self.tasks.lock().spawn(running);
+        self.spawn(running);
     }
 }
 
@@ -160,7 +161,8 @@ impl Timers {
                 continue;
             }
             let campaign = campaign::run(group, node.links.clone(), timer.begin_campaign());
-            self.campaigns.spawn(async move { (id, campaign.await) });
+            self.campaigns
+                .spawn(essential(async move { (id, campaign.await) }));
         }
         has_backlog
     }

@@ -33,7 +33,7 @@ use flotilla_batch::RecordBatch;
 use flotilla_state::partition::{
     IdAdmission, IdentifiedRecord, Outcome, PartitionCommand, PartitionState, Rejection, Stamp,
 };
-use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, Term, Timestamp};
+use flotilla_types::{Defect, LogIndex, Offset, RaftGroupId, Term, Timestamp, invariant};
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
@@ -437,7 +437,19 @@ impl Partition {
             chain: self.chain.clone(),
             sender: Some(sender),
         };
+        let group = self.group.id;
         let on_outcome = move |outcome: Result<Reply, ProposeError>| {
+            if let Ok(Reply::Partition(Outcome::Appended {
+                base_offset: assigned,
+                ..
+            })) = outcome
+            {
+                invariant!(
+                    4,
+                    assigned == base_offset,
+                    "group {group} acknowledges offset {assigned} for a batch that is stored with offset {base_offset}"
+                );
+            }
             proposal.settle(appended(outcome, term));
         };
         self.group.propose(command, term, on_outcome).await;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_net::Conditions;
+use flotilla_net::{Conditions, essential};
 use flotilla_types::{NodeId, RaftGroupId};
 use openraft::raft::{VoteRequest, VoteResponse};
 use parking_lot::Mutex;
@@ -271,8 +271,8 @@ impl Links {
         let (control, control_task) = PeerConnection::new(dialer(ConnectionKind::Control));
         let (data, data_task) = PeerConnection::new(dialer(ConnectionKind::Data));
         let dialer = dialer(ConnectionKind::Separate);
-        inner.tasks.spawn(control_task);
-        inner.tasks.spawn(data_task);
+        inner.tasks.spawn(essential(control_task));
+        inner.tasks.spawn(essential(data_task));
         let link = PeerLink {
             peer,
             control,

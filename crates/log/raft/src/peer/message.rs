@@ -81,8 +81,12 @@ pub(crate) fn decode_append(body: Bytes) -> Result<AppendRequest, DecodeError> {
     let leader_commit = reader.optional_log_id()?;
     let count = reader.u32("the number of entries")?;
     let mut entries = Vec::new();
+    let mut previous = prev_log_id;
     for _ in 0..count {
-        let id = to_log_id(&reader.log_id()?);
+        let log_id = reader.log_id()?;
+        require_successor(previous, log_id)?;
+        previous = Some(log_id);
+        let id = to_log_id(&log_id);
         let kind = kind_of(reader.u8("an entry's kind")?)?;
         let length = reader.u32("an entry's length")? as usize;
         let payload = reader.take(length, "an entry's payload")?;
@@ -94,6 +98,18 @@ pub(crate) fn decode_append(body: Bytes) -> Result<AppendRequest, DecodeError> {
         prev_log_id,
         entries,
         leader_commit,
+    })
+}
+
+/// openraft relies on entries whose indexes have no gaps and whose terms do not fall.
+fn require_successor(previous: Option<RaftLogId>, next: RaftLogId) -> Result<(), DecodeError> {
+    let previous_index = previous.map(|id| id.index);
+    if next.index.checked_sub(1) == previous_index && Some(next) > previous {
+        return Ok(());
+    }
+    Err(DecodeError::Unknown {
+        what: "the index of an entry that must continue the log",
+        value: next.index,
     })
 }
 
@@ -200,6 +216,14 @@ pub(crate) fn decode_snapshot_head(body: Bytes) -> Result<(Vote, SnapshotMeta), 
         last_membership: reader.stored_membership()?,
     };
     reader.finish("a snapshot's description")?;
+    if let Some(last) = meta.last_log_id
+        && last.leader_id.term > vote.leader_id.term
+    {
+        return Err(DecodeError::Unknown {
+            what: "the term of a snapshot, which cannot exceed that of its leader",
+            value: last.leader_id.term,
+        });
+    }
     Ok((vote, meta))
 }
 
@@ -363,6 +387,35 @@ mod tests {
 
     fn log_id(term: u64, index: u64) -> RaftLogId {
         RaftLogId::new(CommittedLeaderId::new(term), index)
+    }
+
+    #[test]
+    fn entries_that_do_not_continue_the_log_are_refused() {
+        for ids in [[(3, 11), (3, 12)], [(3, 10), (3, 12)], [(4, 10), (3, 11)]] {
+            let entries = ids.map(|(term, index)| Entry {
+                log_id: log_id(term, index),
+                payload: Payload::Blank,
+            });
+            let request = AppendRequest {
+                vote: Vote::new_committed(4, 2),
+                prev_log_id: Some(log_id(3, 9)),
+                entries: entries.into(),
+                leader_commit: None,
+            };
+            let body = encode_append(&request).into_bytes();
+            assert!(decode_append(body).is_err(), "{ids:?}");
+        }
+    }
+
+    #[test]
+    fn snapshot_of_a_later_term_than_its_leader_is_refused() {
+        let meta = SnapshotMeta {
+            last_log_id: Some(log_id(5, 9)),
+            ..SnapshotMeta::default()
+        };
+        let head = |term| encode_snapshot_head(&Vote::new_committed(term, 2), &meta);
+        assert!(decode_snapshot_head(head(5)).is_ok());
+        assert!(decode_snapshot_head(head(4)).is_err());
     }
 
     #[test]

@@ -482,6 +482,12 @@ impl IncomingSnapshot {
 
     /// Installs the snapshot in the replica. Called when all pieces were received.
     async fn install(self, group: &Group) -> Reply {
+        if let Some(last) = self.meta.last_log_id
+            && group.contradicts_applied(last)
+        {
+            tracing::error!(group = %group.id, %last, "refused a snapshot from a peer: it contradicts committed entries");
+            return Reply::Refused(RequestError::Corrupt);
+        }
         let snapshot = Snapshot {
             meta: self.meta,
             snapshot: SnapshotData::new(self.image.freeze()),

@@ -17,7 +17,7 @@ use flotilla_batch::{Record, RecordBatch};
 use flotilla_compute::Share;
 use flotilla_state::partition::PartitionState;
 use flotilla_storage::{GroupLog, LogEntry, StorageError};
-use flotilla_types::{LogIndex, Offset, Timestamp};
+use flotilla_types::{LogIndex, Offset, Timestamp, debug_invariant, invariant};
 
 pub(crate) use self::archived::{log_start, read};
 pub(crate) use self::compacted::batches_at;
@@ -281,6 +281,13 @@ async fn read_local(
         let Some(last) = entries.last() else {
             return Err(hole_at(index));
         };
+        invariant!(
+            6,
+            last.id.index <= applied,
+            "a read of group {} reaches entry {}, but only {applied} is applied",
+            log.id(),
+            last.id.index
+        );
         index = last.id.index.next();
         let before = scan.next_offset;
         for entry in entries {
@@ -301,6 +308,13 @@ async fn read_local(
         scan.skip_to(cell.with_state(PartitionState::restored_end));
     }
     let next_offset = scan.next_offset;
+    // The offsets of batches come from the disk, so this must not stop a node in production.
+    debug_invariant!(
+        6,
+        next_offset <= cell.with_state(PartitionState::next_offset),
+        "a read of group {} reaches offset {next_offset}, above the high watermark",
+        log.id()
+    );
     Ok(scan.finish(Some(Cursor {
         offset: next_offset,
         index,

@@ -9,6 +9,7 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
+use flotilla_net::essential;
 use futures::{FutureExt, TryFutureExt};
 use openraft_rt::{
     AsyncRuntime, Mpsc, MpscReceiver, MpscSender, MpscWeakSender, OptionalSend, SendError,
@@ -62,7 +63,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        TokioRuntime::spawn(essential(future))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

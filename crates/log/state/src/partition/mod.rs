@@ -23,6 +23,7 @@ mod command;
 mod command_body;
 mod compaction;
 mod image;
+mod invariants;
 mod message_ids;
 mod outcome;
 mod owners;

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, VecDeque};
 use flotilla_batch::RecordBatch;
 use flotilla_types::{
     Defect, FencingToken, JobName, LogIndex, Offset, ProducerId, SourcePosition, Timestamp,
+    invariant,
 };
 
 use super::compaction::Compaction;
+use super::invariants::{Offsets, assert_step};
 use super::message_ids::{MessageIds, Remembered};
 use super::owners::OwnerTable;
 use super::producers::{
@@ -93,6 +95,7 @@ impl PartitionState {
         command: &PartitionCommand,
         timestamp: Timestamp,
     ) -> Applied {
+        let before = Offsets::of(self);
         match command {
             PartitionCommand::SetClockBack => self.set_clock(timestamp),
             _ => self.now = self.now.max(timestamp),
@@ -152,7 +155,9 @@ impl PartitionState {
                 Outcome::MessageIdForgotten
             }
         };
-        Applied { outcome, changes }
+        let applied = Applied { outcome, changes };
+        assert_step(index, before, Offsets::of(self), &applied);
+        applied
     }
 
     /// The latest timestamp in the log since the clock was last set back.
@@ -276,6 +281,12 @@ impl PartitionState {
             };
             self.producers
                 .remember(producer.id, producer.epoch, remembered, self.now);
+            let retry = judge(self.producers.get(producer.id), producer, record_count);
+            invariant!(
+                5,
+                matches!(retry, Verdict::Duplicate(_)),
+                "a retry of the batch of {producer:?} in entry {index} would not be recognised: {retry:?}"
+            );
             self.owners.record_append(producer.id, self.next_offset);
         }
         let base_offset = self.next_offset;

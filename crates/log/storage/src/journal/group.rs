@@ -14,7 +14,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use flotilla_types::{LogId, LogIndex, RaftGroupId, Term};
+use flotilla_types::{LogId, LogIndex, RaftGroupId, Term, invariant};
 use parking_lot::Mutex;
 
 use super::format::FileSequence;
@@ -196,6 +196,13 @@ impl GroupIndex {
             self.first = start.get();
         }
         for entry in entries {
+            invariant!(
+                4,
+                entry.id.index.get() == self.end(),
+                "entry {} is appended to a log that continues at {}",
+                entry.id.index,
+                self.end()
+            );
             self.payload_bytes += entry.payload.len() as u64;
             self.slots.push_back(Slot {
                 term: entry.id.term,
@@ -257,6 +264,11 @@ impl GroupIndex {
         let Some(slot) = self.slot(last_sealed) else {
             return;
         };
+        invariant!(
+            1,
+            slot.place.is_some(),
+            "entry {last_sealed} is sealed before the journal has synced it"
+        );
         self.sealed = Some(LogId::new(slot.term, last_sealed));
         self.drop_to(last_sealed);
     }

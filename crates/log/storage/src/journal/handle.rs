@@ -12,7 +12,7 @@ use flotilla_types::{LogId, LogIndex, RaftGroupId, Term};
 use super::chain::{Chain, FILE_BYTES_MIN};
 use super::format::page_up;
 use super::group::{Group, GroupIndex, Latest};
-use super::mutation::{Change, Done, Mutation, Unsent, entry_bytes};
+use super::mutation::{Change, Mutation, Unsent, entry_bytes};
 use super::queue::{QueueSender, queue};
 use super::recovery::recover;
 use super::shared::{FailureCallback, Shared};
@@ -421,10 +421,7 @@ impl Journal {
     /// Queues a change, or returns it if the writer has ended.
     fn send(&self, change: Change, done: Completion, start: Start) -> Unsent {
         self.shared.start_waiting();
-        let mutation = Mutation {
-            change,
-            done: Done::new(done),
-        };
+        let mutation = Mutation::new(change, done);
         let unsent = match start {
             Start::Now => self.queue.send(mutation),
             Start::Deferred => self.queue.push(mutation),

@@ -16,6 +16,8 @@ use crate::life::Life;
 pub(crate) struct Mutation {
     pub(crate) change: Change,
     pub(crate) done: Done,
+    /// Its position in the order of submission, from 1. The queue sets it.
+    pub(crate) number: u64,
 }
 
 #[derive(Debug)]
@@ -71,6 +73,16 @@ pub(crate) struct Unsent(
 /// The files that the writer has released.
 pub(crate) type Released = Arc<parking_lot::Mutex<Vec<Arc<JournalFileHandle>>>>;
 
+impl Mutation {
+    pub(crate) fn new(change: Change, done: Completion) -> Self {
+        Self {
+            change,
+            done: Done(Some(done)),
+            number: 0,
+        }
+    }
+}
+
 impl Change {
     /// Approximate number of bytes that the change adds to a write.
     pub(crate) fn bytes(&self) -> u64 {
@@ -88,10 +100,6 @@ pub(crate) fn entry_bytes(entry: &LogEntry) -> u64 {
 }
 
 impl Done {
-    pub(crate) fn new(completion: Completion) -> Self {
-        Self(Some(completion))
-    }
-
     pub(crate) fn complete(mut self, outcome: Result<(), StorageError>) {
         if let Some(completion) = self.0.take() {
             completion(outcome);

@@ -28,6 +28,7 @@ struct Queue {
 #[derive(Default)]
 struct State {
     mutations: VecDeque<Mutation>,
+    submitted_count: u64,
     senders: usize,
     /// The receiver has ended.
     is_closed: bool,
@@ -58,11 +59,13 @@ impl QueueSender {
     }
 
     /// Like [`Self::send`], but a sleeping receiver continues to sleep.
-    pub(super) fn push(&self, mutation: Mutation) -> Option<Mutation> {
+    pub(super) fn push(&self, mut mutation: Mutation) -> Option<Mutation> {
         let mut state = self.0.state.lock();
         if state.is_closed {
             return Some(mutation);
         }
+        state.submitted_count += 1;
+        mutation.number = state.submitted_count;
         state.mutations.push_back(mutation);
         None
     }
@@ -152,7 +155,7 @@ mod tests {
 
     use super::*;
     use crate::error::StorageError;
-    use crate::journal::mutation::{Change, Done};
+    use crate::journal::mutation::Change;
 
     /// A mutation that adds its number to `sum` when it is completed or dropped.
     fn numbered(number: usize, sum: &Arc<AtomicUsize>) -> Mutation {
@@ -160,10 +163,7 @@ mod tests {
         let done = Box::new(move |_: Result<(), StorageError>| {
             sum.fetch_add(number, Ordering::SeqCst);
         });
-        Mutation {
-            change: Change::Barrier,
-            done: Done::new(done),
-        }
+        Mutation::new(Change::Barrier, done)
     }
 
     #[test]

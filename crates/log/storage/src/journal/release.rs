@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_types::{LogId, LogIndex, RaftGroupId};
+use flotilla_types::{LogId, LogIndex, RaftGroupId, invariant};
 
 use super::file::{ExpectedFrame, JournalFileHandle};
 use super::format::{FRAME_HEADER_BYTES, FileSequence, FrameHeader, FrameKind};
@@ -82,6 +82,7 @@ impl Writer {
             if !self.rewrite(&oldest.handle, &leftovers)? {
                 return Ok(Progress::Finished);
             }
+            self.assert_unneeded(&oldest);
             self.shared.files.lock().remove(oldest.handle.sequence);
             request.released.lock().push(oldest.handle);
         }
@@ -101,6 +102,34 @@ impl Writer {
             leftovers.collect(&group, &index, file.handle.sequence, *span);
         }
         Some(leftovers)
+    }
+
+    /// Checks that no group refers to a file any more.
+    fn assert_unneeded(&self, file: &FileState) {
+        let sequence = file.handle.sequence;
+        for (id, span) in &file.groups {
+            let Some(group) = self.shared.group(*id) else {
+                continue;
+            };
+            let index = group.index.lock();
+            if index.is_removed() {
+                continue;
+            }
+            let vote = index.vote.as_ref().and_then(|vote| vote.file);
+            let purge = index.purged.as_ref().and_then(|purged| purged.file);
+            invariant!(
+                1,
+                vote != Some(sequence) && purge != Some(sequence),
+                "journal file {sequence:?} is released, but group {id} has its vote in {vote:?} and its purge point in {purge:?}"
+            );
+            let entry =
+                span.and_then(|(first, last)| entries_in(&index, sequence, first, last).next());
+            invariant!(
+                1,
+                entry.is_none(),
+                "journal file {sequence:?} is released, but group {id} still needs {entry:?}"
+            );
+        }
     }
 
     /// Returns false if the disk has no space. Then nothing has changed.

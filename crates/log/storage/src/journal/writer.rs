@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
-use flotilla_types::{LogId, LogIndex, RaftGroupId, Term};
+use flotilla_types::{LogId, LogIndex, RaftGroupId, Term, invariant};
 
 use super::block::BlockBuilder;
 use super::cache::CacheBudget;
@@ -40,6 +40,10 @@ pub(crate) struct Writer {
     pub(super) chain: Chain,
     pub(super) block: BlockBuilder,
     batch: Vec<Mutation>,
+    /// The number of the last change that a sync has covered.
+    last_synced: u64,
+    /// The number of the last change of a batch whose completion has run.
+    last_completed: u64,
     cache: CacheBudget,
     /// Requests to copy data forward that wait until changes in flight are durable.
     postponed: Vec<CopyRequest>,
@@ -74,6 +78,8 @@ impl Writer {
             chain,
             block: BlockBuilder::default(),
             batch: Vec::new(),
+            last_synced: 0,
+            last_completed: 0,
             postponed: Vec::new(),
             owes_watermark: false,
             waits_for_space: false,
@@ -177,9 +183,17 @@ impl Writer {
         for mutation in &self.batch {
             push_frames(&mut self.block, &mutation.change);
         }
-        if self.block.is_empty() {
-            return Ok(());
+        if !self.block.is_empty() {
+            self.write_block()?;
         }
+        if let Some(last) = self.batch.last() {
+            self.last_synced = last.number;
+        }
+        Ok(())
+    }
+
+    /// Makes the frames of the batch durable, and publishes their positions.
+    fn write_block(&mut self) -> Result<(), StorageError> {
         self.wait_for_space()?;
         let (file, frames) = self.chain.write(&mut self.block)?;
         self.owes_watermark = true;
@@ -187,6 +201,12 @@ impl Writer {
         for mutation in &self.batch {
             publish(&mutation.change, file, &mut frames, &mut self.cache);
         }
+        invariant!(
+            1,
+            frames.len() == 0,
+            "a write of the journal has {} frames that belong to no change",
+            frames.len()
+        );
         self.cache.enforce();
         Ok(())
     }
@@ -230,6 +250,20 @@ impl Writer {
                 (State::Running, Change::Refused(error)) => Err(error),
                 (State::Running, _) => Ok(()),
             };
+            let number = mutation.number;
+            invariant!(
+                1,
+                number > self.last_completed,
+                "change {number} of the journal completes after change {}",
+                self.last_completed
+            );
+            invariant!(
+                1,
+                outcome.is_err() || number <= self.last_synced,
+                "change {number} is acknowledged, but the journal is synced only up to change {}",
+                self.last_synced
+            );
+            self.last_completed = number;
             mutation.done.complete(outcome);
         }
         if let Some(callback) = &*self.shared.on_completed.lock() {
@@ -396,8 +430,17 @@ fn publish<'a>(
             let mut index = group.index.lock();
             index.drops_in_flight -= u32::from(*replaces);
             let is_wanted = index.life() == *life;
-            for (entry, frame) in entries.iter().zip(frames) {
-                if is_wanted {
+            for entry in entries {
+                let frame = frames.next();
+                let written = frame.map(|frame| (frame.header.group, frame.header.id));
+                invariant!(
+                    1,
+                    written == Some((group.id, entry.id)),
+                    "entry {:?} of group {} counts as durable, but the journal has written {written:?}",
+                    entry.id,
+                    group.id
+                );
+                if is_wanted && let Some(frame) = frame {
                     let position = frame.position;
                     index.set_place(entry.id, Place { file, position });
                 }
@@ -430,7 +473,13 @@ fn publish_drop<'a>(
     frames: &mut impl Iterator<Item = &'a FrameRecord>,
     note: impl FnOnce(&mut super::group::GroupIndex),
 ) {
-    frames.next();
+    let written = frames.next().map(|frame| frame.header.group);
+    invariant!(
+        1,
+        written == Some(group.id),
+        "a change of group {} counts as durable, but the journal has written one of group {written:?}",
+        group.id
+    );
     let mut index = group.index.lock();
     index.drops_in_flight -= 1;
     note(&mut index);

@@ -80,8 +80,7 @@ impl Sealer {
             let log = &batched.log;
             let life = batched.run.life;
             log.put_leftovers(life, piece);
-            let journal = &self.engine.journal;
-            journal.release_sealed(log.group, life, piece.last);
+            self.release_from_journal(log, life, piece.last);
             self.engine.count_sealed(batched.bytes);
             if piece.closed && piece.bytes >= self.engine.config.segment_bytes_target / 4 {
                 self.reseal.insert((log.group, piece.first));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_types::LogIndex;
+use flotilla_types::{LogIndex, invariant};
 
 use crate::engine::Engine;
 use crate::entry::LogEntry;
@@ -159,10 +159,22 @@ impl Sealer {
     /// If its life has ended in the meantime, it is deleted together with the other pieces of that life.
     fn install(&mut self, log: &SealedLog, life: Life, piece: Piece) {
         log.add(life, piece);
-        let journal = &self.engine.journal;
-        journal.release_sealed(log.group, life, piece.last);
+        self.release_from_journal(log, life, piece.last);
         self.engine.count_sealed(piece.bytes);
         self.may_release = true;
+    }
+
+    /// Called when the entries up to `last` are durable in a piece. From then on, they cannot be truncated.
+    pub(super) fn release_from_journal(&self, log: &SealedLog, life: Life, last: LogIndex) {
+        if let Some((current_life, applied)) = log.applied() {
+            invariant!(
+                6,
+                current_life != life || last <= applied,
+                "group {} is sealed up to entry {last}, but applied only up to {applied}",
+                log.group
+            );
+        }
+        self.engine.journal.release_sealed(log.group, life, last);
     }
 }
 

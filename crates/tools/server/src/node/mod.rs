@@ -22,6 +22,7 @@ mod peer_links;
 mod ports;
 mod ready_file;
 mod reload_signal;
+mod restarts;
 mod restored_signal;
 mod running;
 mod status;
@@ -43,7 +44,7 @@ use flotilla_http::HttpServer;
 use flotilla_ingress::Callers;
 use flotilla_kafka::{KafkaConfig, KafkaListener, KafkaServer};
 use flotilla_monitor::Monitor;
-use flotilla_net::{Keyring, PortKind};
+use flotilla_net::{Keyring, PortKind, essential};
 use flotilla_otlp::{Exporter, Tracer};
 use flotilla_push::PushConfig;
 use flotilla_scheduler::ScheduleConfig;
@@ -56,6 +57,7 @@ use crate::config::ServerConfig;
 use crate::telemetry::{MetricsRecorder, keep_metrics_small};
 use observation::{Monitored, Observation};
 use ports::{Ports, ReservedPort};
+use restarts::restart_after_panics;
 use running::{GrpcPorts, RunningNode, security};
 use status::Status;
 use stop_signals::Audience;
@@ -94,7 +96,7 @@ pub(crate) async fn run(
         (registry, ports.registry),
     ];
     open_http_ports(servers, keyring, &tasks, &last)?;
-    tasks.spawn(keep_metrics_small(recorder, last.clone()));
+    tasks.spawn(essential(keep_metrics_small(recorder, last.clone())));
 
     keep_certificates_fresh(config, keyring, reload_signal, &status, &tasks, &last);
 
@@ -116,13 +118,19 @@ pub(crate) async fn run(
     let text_backend = Arc::new(ClientBackend::new(callers.clone(), keeps_records));
     let text = TextServer::new(config.text.clone(), text_backend);
     let text_security = security(keyring, PortKind::Text);
-    tasks.spawn(text.serve(ports.text.listen()?, text_security, serving.clone()));
+    tasks.spawn(essential(text.serve(
+        ports.text.listen()?,
+        text_security,
+        serving.clone(),
+    )));
     let kafka = |config| KafkaServer::new(config, callers.clone(), node.broker().local_interface());
     open_kafka_ports(config, ports.kafka, kafka, keyring, &tasks, &serving)?;
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());
     let announcing = announce_ready(node.broker(), stop_signals.audience());
-    tasks.spawn(last.clone().run_until_cancelled_owned(announcing));
+    tasks.spawn(essential(
+        last.clone().run_until_cancelled_owned(announcing),
+    ));
     tokio::select! {
         () = stop_signals.stop() => {}
         reason = node.failure() => return Err(NodeError::Failed { reason }),
@@ -156,10 +164,10 @@ fn watch_process(
     stop: &CancellationToken,
 ) -> TaskTracker {
     let tasks = TaskTracker::new();
-    tasks.spawn(memory::start(config, status, stop.clone()));
+    tasks.spawn(essential(memory::start(config, status, stop.clone())));
     if let Some(path) = config.ready_file.clone() {
         let updating = ready_file::update_while_ready(path, status.clone());
-        tasks.spawn(stop.clone().run_until_cancelled_owned(updating));
+        tasks.spawn(essential(stop.clone().run_until_cancelled_owned(updating)));
     }
     tasks
 }
@@ -175,7 +183,7 @@ fn start_tracing(
     };
     let exporter = Exporter::new(tracing, config.node)?;
     let tracer = exporter.tracer();
-    tasks.spawn(exporter.run(stop.clone()));
+    tasks.spawn(essential(exporter.run(stop.clone())));
     Ok(Some(tracer))
 }
 
@@ -190,18 +198,18 @@ fn keep_certificates_fresh(
 ) {
     let reload = keyring.cloned().map(|keyring| {
         let reload_now = Arc::default();
-        tasks.spawn(keyring.keep_fresh(
+        tasks.spawn(essential(keyring.keep_fresh(
             config.tls.reload_interval,
             Arc::clone(&reload_now),
             status.own_conditions.clone(),
             stop.clone(),
-        ));
+        )));
         reload_now
     });
-    tasks.spawn(
+    tasks.spawn(essential(
         stop.clone()
             .run_until_cancelled_owned(signal.reload_on_signal(reload)),
-    );
+    ));
 }
 
 /// Opens those of the HTTP ports that are configured.
@@ -216,7 +224,11 @@ fn open_http_ports(
             continue;
         };
         let security = security(keyring, PortKind::Http);
-        tasks.spawn(server.serve(port.listen()?, security, stop.clone()));
+        tasks.spawn(essential(server.serve(
+            port.listen()?,
+            security,
+            stop.clone(),
+        )));
     }
     Ok(())
 }
@@ -237,7 +249,11 @@ fn open_kafka_ports(
         };
         let server = server_for(config);
         let security = security(keyring, PortKind::Text);
-        tasks.spawn(server.serve(port.listen()?, security, stop.clone()));
+        tasks.spawn(essential(server.serve(
+            port.listen()?,
+            security,
+            stop.clone(),
+        )));
     }
     Ok(())
 }
@@ -267,9 +283,9 @@ fn start_internal_clients(
         directory: config.storage.data_dir.clone(),
         reserve_bytes: config.storage.disk_reserve_bytes,
     };
-    tokio::spawn(run_internal_clients(
+    tokio::spawn(essential(run_internal_clients(
         callers, broker, push, scratch, monitor, stop,
-    ))
+    )))
 }
 
 /// Runs the parts that are clients of the broker: the HTTP port, the text port, push delivery, scheduled
@@ -306,15 +322,31 @@ async fn run_internal_clients(
             scratch,
         };
         let workers = |stop: CancellationToken| {
-            let cdc = flotilla_cdc::run(client.clone(), capture.clone(), stop.clone());
-            let push = flotilla_push::run(client.clone(), push.clone(), stop.clone());
-            let scheduler = flotilla_scheduler::run(client.clone(), schedule.clone(), stop);
+            let client = &client;
+            let capture = &capture;
+            let push = &push;
+            let schedule = &schedule;
             async move {
-                tokio::join!(cdc, push, scheduler);
+                let cdc = || flotilla_cdc::run(client.clone(), capture.clone(), stop.clone());
+                let push = || flotilla_push::run(client.clone(), push.clone(), stop.clone());
+                let scheduler =
+                    || flotilla_scheduler::run(client.clone(), schedule.clone(), stop.clone());
+                tokio::join!(
+                    restart_after_panics("change capture", &stop, cdc),
+                    restart_after_panics("push delivery", &stop, push),
+                    restart_after_panics("scheduler", &stop, scheduler),
+                );
             }
         };
+        let monitoring = || {
+            let monitor = Arc::clone(&monitor);
+            let client = client.clone();
+            let node = Monitored(broker.clone());
+            let stop = stop.clone();
+            async move { monitor.run(client, node, stop).await }
+        };
         tokio::join!(
-            monitor.run(client.clone(), Monitored(broker.clone()), stop.clone()),
+            restart_after_panics("monitor", &stop, monitoring),
             broker.run_workers(workers, &stop),
         );
     }

@@ -4,7 +4,7 @@
 use std::io;
 use std::sync::Arc;
 
-use flotilla_net::NodeDomain;
+use flotilla_net::{NodeDomain, essential};
 use flotilla_raft::PeerServer;
 use futures::{Stream, StreamExt};
 use tokio::sync::mpsc;
@@ -28,7 +28,7 @@ pub(super) fn take_out(
 ) -> impl Stream<Item = io::Result<GrpcConnection>> + Send + 'static {
     let (calls, mut passed_on) = mpsc::channel(1);
     let mut accepting = JoinSet::new();
-    accepting.spawn(accept(incoming, sorter, calls));
+    accepting.spawn(essential(accept(incoming, sorter, calls)));
     futures::stream::poll_fn(move |context| {
         let _owned = &accepting;
         passed_on.poll_recv(context)

@@ -1,7 +1,6 @@
 //! The log on stderr, as text or JSON.
 
 use std::io;
-use std::panic;
 use std::sync::Arc;
 
 use tracing_subscriber::Layer;
@@ -9,6 +8,7 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 
 use super::log_queue::LogQueue;
+use super::panics;
 use super::renamed_targets::current_targets;
 
 /// The default filter for libraries. openraft logs a warning for each failed heartbeat in each group, and an error
@@ -45,12 +45,7 @@ pub(crate) fn start_logs(config: &LogConfig) -> io::Result<Arc<LogQueue>> {
     };
     let subscriber = tracing_subscriber::registry().with(lines.with_filter(filter));
     if tracing::subscriber::set_global_default(subscriber).is_ok() {
-        let queue = Arc::clone(&queue);
-        panic::set_hook(Box::new(move |panic| {
-            log_panic(panic);
-            // The panic may end the process.
-            queue.finish();
-        }));
+        panics::install_hook(Arc::clone(&queue));
     }
     Ok(queue)
 }
@@ -81,20 +76,6 @@ fn filter(level: &str) -> Targets {
         filter = filter.with_targets(current_targets(target).map(|current| (current, level)));
     }
     filter.with_targets(&written)
-}
-
-/// Writes panics to the log, because each panic is a defect.
-fn log_panic(panic: &panic::PanicHookInfo<'_>) {
-    let payload = panic.payload();
-    let text = payload.downcast_ref::<&str>().copied();
-    let text = text.or_else(|| payload.downcast_ref::<String>().map(String::as_str));
-    let place = panic.location().map(ToString::to_string);
-    tracing::error!(
-        reason = text.unwrap_or("unknown"),
-        place = place.as_deref(),
-        thread = std::thread::current().name(),
-        "a thread panicked at the location in `place`: this is a defect"
-    );
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod log_queue;
 mod logs;
 mod metrics_recorder;
+mod panics;
 mod process_metrics;
 mod renamed_targets;
 mod storage_metrics;

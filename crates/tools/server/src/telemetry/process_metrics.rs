@@ -7,6 +7,7 @@ use metrics::{counter, describe_counter, describe_gauge, gauge};
 use rustix::process::{Resource, getrlimit};
 
 use super::log_queue::dropped_lines;
+use super::panics::panic_count;
 
 /// Clock ticks per second in `/proc`. Linux reports the same value to programs on every architecture.
 const TICKS_PER_SECOND: u64 = 100;
@@ -16,6 +17,7 @@ const PROCESSOR: &str = "process_cpu_seconds_total";
 const FILES: &str = "process_open_fds";
 const FILES_MAX: &str = "process_max_fds";
 const DROPPED_LINES: &str = "flotilla_log_lines_dropped_total";
+const PANICS: &str = "flotilla_node_panics_total";
 const START: &str = "process_start_time_seconds";
 const BUILD: &str = "flotilla_build_info";
 
@@ -28,6 +30,7 @@ pub(super) fn describe() {
         DROPPED_LINES,
         "Lines of the log that were dropped, because its reader was too slow"
     );
+    describe_counter!(PANICS, "Panics in this process; each one is a defect");
     describe_gauge!(START, "Start of the process in seconds since 1970");
     gauge!(START).set(SystemClock.now().as_millis() as f64 / 1_000.0);
     describe_gauge!(BUILD, "Always 1; the label contains the version");
@@ -44,6 +47,7 @@ pub(super) fn record() {
         counter!(PROCESSOR).absolute(seconds);
     }
     counter!(DROPPED_LINES).absolute(dropped_lines());
+    counter!(PANICS).absolute(panic_count());
     if let Some(files_max) = getrlimit(Resource::Nofile).current {
         #[expect(clippy::cast_precision_loss, reason = "a gauge needs no exact value")]
         gauge!(FILES_MAX).set(files_max as f64);

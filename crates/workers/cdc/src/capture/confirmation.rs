@@ -8,8 +8,8 @@ use std::time::Duration;
 use flotilla_client::Client;
 use flotilla_client::admin::{ArchiveDescription, ArchiveState};
 use flotilla_postgres::Lsn;
+use flotilla_worker::Tasks;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ struct Archived {
 pub(super) struct ArchiveGate {
     held: Held,
     archived: watch::Receiver<Archived>,
-    _polling: JoinSet<()>,
+    _polling: Tasks<()>,
 }
 
 /// Positions in their order, each with the time at which it was saved.
@@ -39,7 +39,7 @@ struct Held(VecDeque<(i64, Lsn)>);
 impl ArchiveGate {
     pub(super) fn start(client: Client) -> Self {
         let (sender, archived) = watch::channel(Archived::default());
-        let mut polling = JoinSet::new();
+        let mut polling = Tasks::new();
         polling.spawn(async move {
             loop {
                 match client.admin().describe_archive(None).await {

@@ -9,7 +9,7 @@ use flotilla_cdc_config::{ConnectorSettings, Operation};
 use flotilla_client::admin::TableCopy;
 use flotilla_net::memory::{Lease, budget};
 use flotilla_postgres::{Lsn, PostgresError, Source, TransactionId, VisibleTransactions};
-use tokio::task::{JoinError, JoinSet};
+use flotilla_worker::Tasks;
 use tokio::time::Instant;
 
 use super::new_tables::Renewal;
@@ -39,7 +39,7 @@ pub(super) struct Copier {
     /// `None` while a chunk is being read.
     reader: Option<ChunkReader>,
     pace: Pace,
-    reading: JoinSet<Read>,
+    reading: Tasks<Read>,
     /// Changes of tables since the chunk began to be read, in the order of the chunks.
     windows: VecDeque<(String, Window)>,
     waiting: VecDeque<Waiting>,
@@ -91,7 +91,7 @@ impl Copier {
             settings,
             forgets_new_tables,
             pace: Pace::new(""),
-            reading: JoinSet::new(),
+            reading: Tasks::new(),
             windows: VecDeque::new(),
             waiting: VecDeque::new(),
             early: BTreeMap::new(),
@@ -244,17 +244,16 @@ impl Copier {
     }
 
     /// Waits for the running query. Returns `None` at once if there is none. Cancel safe.
-    pub(super) async fn next_read(&mut self) -> Option<Result<Read, JoinError>> {
+    pub(super) async fn next_read(&mut self) -> Option<Read> {
         self.reading.join_next().await
     }
 
     /// Records the pieces of a chunk in the progress, and keeps the chunk until it is ready.
     pub(super) fn on_read(
         &mut self,
-        read: Result<Read, JoinError>,
+        read: Read,
         progress: &mut ProgressLog,
     ) -> Result<(), CaptureError> {
-        let read = read.map_err(|error| CaptureError::Transient(error.to_string()))?;
         self.reader = Some(read.reader);
         let (request, is_outdated) = (read.request, std::mem::take(&mut self.is_outdated));
         let copy = progress.current().copy_of(&request.table);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::Client;
 use flotilla_client::admin::{ConnectorDescription, ConnectorRequest};
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 
 use super::new_tables::full_copy_event;
 use super::progress_log::ProgressLog;
@@ -16,7 +16,7 @@ pub(super) struct Requests {
     client: Client,
     settings: Arc<ConnectorSettings>,
     /// The call that marks a request as finished.
-    finishing: JoinSet<()>,
+    finishing: Tasks<()>,
     /// The number of the event of the latest request. A busy capture always has later events that are not saved.
     recorded: u64,
     unknown_table: Option<String>,
@@ -27,7 +27,7 @@ impl Requests {
         Self {
             client,
             settings,
-            finishing: JoinSet::new(),
+            finishing: Tasks::new(),
             recorded: 0,
             unknown_table: None,
         }
@@ -65,7 +65,7 @@ impl Requests {
 
     /// Waits for the call that marks a request as finished. Returns `None` at once if there is none. Cancel safe.
     pub(super) async fn next_finished(&mut self) -> Option<()> {
-        self.finishing.join_next().await.map(drop)
+        self.finishing.join_next().await
     }
 
     /// A table of a request that is not captured.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use flotilla_cdc_config::{ConnectorSettings, CopyMode};
 use flotilla_postgres::{Lsn, Source};
 use flotilla_protocol::v1::{Verification, VerificationOutcome};
+use flotilla_worker::Tasks;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::mending::{Gaps, Mending};
@@ -57,7 +57,7 @@ pub(super) struct Verifier {
 
 struct Attempt {
     assigned: Assigned,
-    task: JoinSet<Result<Remainders, CaptureError>>,
+    task: Tasks<Result<Remainders, CaptureError>>,
     turns: mpsc::Receiver<Turn>,
     /// The latest piece of a copy when it began.
     last_piece: u64,
@@ -111,7 +111,7 @@ impl Verifier {
             Some(turn) = attempt.turns.recv() => Wake::Turn(turn),
             ended = attempt.task.join_next() => {
                 let failed = || CaptureError::Transient("its task has failed".to_owned());
-                Wake::Ended(ended.and_then(Result::ok).unwrap_or_else(|| Err(failed())))
+                Wake::Ended(ended.unwrap_or_else(|| Err(failed())))
             }
         }
     }
@@ -314,7 +314,7 @@ impl Verifier {
             let ended = stop.run_until_cancelled(Box::pin(run.run())).await;
             ended.unwrap_or_else(|| Ok(Remainders::new()))
         };
-        let mut task = JoinSet::new();
+        let mut task = Tasks::new();
         task.spawn(on_own_thread(running));
         self.attempt = Some(Attempt {
             last_piece: current.last_piece,

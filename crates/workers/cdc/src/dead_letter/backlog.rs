@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flotilla_client::{Admin, ClientError, ErrorCode, OffsetSpec, TopicName};
+use flotilla_worker::spawn_child;
 use tokio_util::task::AbortOnDropHandle;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -25,10 +26,10 @@ struct State {
 impl Backlog {
     pub(super) fn watch(admin: Admin, topic: TopicName) -> Self {
         let state = Arc::new(State::default());
-        let checks = tokio::spawn(check(admin, topic, Arc::clone(&state)));
+        let checks = spawn_child(check(admin, topic, Arc::clone(&state)));
         Self {
             state,
-            _checks: AbortOnDropHandle::new(checks),
+            _checks: checks,
         }
     }
 

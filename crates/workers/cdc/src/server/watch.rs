@@ -6,6 +6,7 @@ use std::time::Duration;
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::admin::ConnectorFinding;
 use flotilla_postgres::{INVALID_BYTE_BASE, PostgresError, Session, Source};
+use flotilla_worker::spawn_child;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -35,7 +36,7 @@ impl ServerWatch {
         let (sender, receiver) = watch::channel(Vec::new());
         let checking = if can_change {
             let checking = check_regularly(source.clone(), Arc::clone(settings), sender);
-            Some(AbortOnDropHandle::new(tokio::spawn(checking)))
+            Some(spawn_child(checking))
         } else {
             sender.send_replace(Box::pin(warnings(session, source, settings)).await?);
             None

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_net::memory::{Lease, budget};
 use flotilla_postgres::{Source, TransactionId};
+use flotilla_worker::spawn_child;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
@@ -104,7 +105,7 @@ impl TableReader {
         };
         let state = Arc::clone(&self.state).lock_owned();
         let reading = async move { state.await.read(request).await };
-        Query(AbortOnDropHandle::new(tokio::spawn(reading)))
+        Query(spawn_child(reading))
     }
 }
 

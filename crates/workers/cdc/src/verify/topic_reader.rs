@@ -8,6 +8,7 @@ use flotilla_client::{
     OffsetSpec, PartitionIndex, TopicName,
 };
 use flotilla_net::memory::{Lease, budget};
+use flotilla_worker::spawn_child;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::events::RecordDecoder;
@@ -130,7 +131,7 @@ impl TopicReader {
         options.records_max = FETCH_RECORDS_MAX;
         options.wait = FETCH_WAIT;
         let client = self.client.clone();
-        AbortOnDropHandle::new(tokio::spawn(async move {
+        spawn_child(async move {
             let memory = budget().connectors.charge(FETCH_BYTES, None);
             let fetched = match fetch_with_owners(&client, options.clone()).await {
                 Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
@@ -140,7 +141,7 @@ impl TopicReader {
                 fetched => fetched,
             };
             Ok((fetched?, memory))
-        }))
+        })
     }
 }
 

@@ -5,7 +5,7 @@ mod traced_attempt;
 use std::sync::Arc;
 
 use flotilla_client::admin::{AttemptOutcome, DeliveryStepKind};
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 use tokio::time::Instant;
 
 use self::traced_attempt::TracedAttempt;
@@ -20,7 +20,7 @@ use crate::trace::Recorder;
 pub(crate) struct Attempts {
     context: Arc<Context>,
     recorder: Recorder,
-    tasks: JoinSet<Attempted>,
+    tasks: Tasks<Attempted>,
     pace: Pace,
     /// How often the configuration was corrected.
     corrections: u64,
@@ -31,7 +31,7 @@ impl Attempts {
         Self {
             context,
             recorder,
-            tasks: JoinSet::new(),
+            tasks: Tasks::new(),
             pace: Pace::new(Instant::now()),
             corrections: 0,
         }
@@ -98,7 +98,7 @@ impl Attempts {
 
     /// The next attempt that ends, or `None` if none is in flight. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Attempted> {
-        self.tasks.join_next().await?.ok()
+        self.tasks.join_next().await
     }
 
     /// Adds an attempt to the trace of its message.

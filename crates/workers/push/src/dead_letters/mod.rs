@@ -10,7 +10,7 @@ use flotilla_client::admin::DeliveryStepKind;
 use flotilla_client::{Client, ClientError, ErrorCode, Publication, Published, TopicName};
 use flotilla_types::ErrorChain;
 use flotilla_types::limits::RECORD_BYTES_MAX;
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 use tokio::time::sleep;
 
 use crate::backlog::{Backlog, Message, Operation};
@@ -28,7 +28,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(crate) struct DeadLetters {
     context: Arc<Context>,
     recorder: Recorder,
-    tasks: JoinSet<Written>,
+    tasks: Tasks<Written>,
     /// Why the latest write has failed.
     failure: Option<String>,
 }
@@ -54,7 +54,7 @@ impl DeadLetters {
         Self {
             context,
             recorder,
-            tasks: JoinSet::new(),
+            tasks: Tasks::new(),
             failure: None,
         }
     }
@@ -106,7 +106,7 @@ impl DeadLetters {
 
     /// The next result, or `None` if nothing is being written. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Written> {
-        self.tasks.join_next().await?.ok()
+        self.tasks.join_next().await
     }
 
     /// Returns the operation if its dead letter is stored. Otherwise writes it again, unless it was superseded.

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_compute::Panicked;
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 
 use self::decider::BATCH_RECORDS_MAX;
 pub(crate) use self::decider::Decider;
@@ -27,7 +27,7 @@ pub(crate) struct Batches {
     decider: Decider,
     waiting: Vec<(Operation, Message)>,
     /// At most one, so that messages keep their order.
-    tasks: JoinSet<Batch>,
+    tasks: Tasks<Batch>,
     /// The messages that wait for a schema, and why the latest of them does.
     held: BTreeSet<MessagePlace>,
     cause: String,
@@ -47,7 +47,7 @@ impl Batches {
         Self {
             decider,
             waiting: Vec::new(),
-            tasks: JoinSet::new(),
+            tasks: Tasks::new(),
             held: BTreeSet::new(),
             cause: String::new(),
         }
@@ -86,7 +86,7 @@ impl Batches {
 
     /// The next result, or `None` if no batch is running. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Batch> {
-        self.tasks.join_next().await?.ok()
+        self.tasks.join_next().await
     }
 
     pub(crate) fn hold(&mut self, place: MessagePlace, cause: String) {

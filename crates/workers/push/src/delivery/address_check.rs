@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_net::OutboundClient;
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 use tokio::time::sleep;
 
 use crate::endpoint::Recipient;
@@ -15,7 +15,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct AddressCheck {
-    tasks: JoinSet<Result<(), String>>,
+    tasks: Tasks<Result<(), String>>,
     /// `None` until the first check has ended.
     result: Option<Result<(), String>>,
 }
@@ -38,14 +38,14 @@ impl AddressCheck {
 
     /// Waits until a check has ended. Returns `None` if there is none. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<()> {
-        self.result = Some(self.tasks.join_next().await?.ok()?);
+        self.result = Some(self.tasks.join_next().await?);
         Some(())
     }
 
     /// The endpoint has responded to a request.
     pub(super) fn on_response(&mut self) {
         if self.result != Some(Ok(())) {
-            (self.tasks, self.result) = (JoinSet::new(), Some(Ok(())));
+            (self.tasks, self.result) = (Tasks::new(), Some(Ok(())));
         }
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use flotilla_net::OutboundClient;
+use flotilla_worker::spawn_child;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -63,13 +64,13 @@ impl AccessTokens {
         }
         let (sender, outcome) = watch::channel(None);
         let (client, asked) = (client.clone(), source.clone());
-        let task = tokio::spawn(async move {
+        let task = spawn_child(async move {
             sender.send_replace(Some(asked.fetch(&client).await));
         });
         *latest = Some(Fetch {
             source: source.clone(),
             outcome: outcome.clone(),
-            _task: AbortOnDropHandle::new(task),
+            _task: task,
         });
         outcome
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flotilla_client::{ClientError, FetchedRecords, Offset, PartitionIndex};
 use flotilla_types::ErrorChain;
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 
 use self::marks::{expiring, expiring_by_timestamp, needs_mark};
 use crate::backlog::Backlog;
@@ -27,7 +27,7 @@ const REPORTED_MAX: usize = 1_000;
 /// Reads expiring messages, one partition at a time.
 pub(crate) struct Expiry {
     context: Arc<Context>,
-    tasks: JoinSet<Expiring>,
+    tasks: Tasks<Expiring>,
     /// The partitions whose unread messages may have been deleted, and still have to be counted.
     unchecked: BTreeSet<PartitionIndex>,
     /// The high watermarks at which they were found, so that aborted messages are checked only once.
@@ -49,7 +49,7 @@ impl Expiry {
     pub(crate) fn new(context: Arc<Context>) -> Self {
         Self {
             context,
-            tasks: JoinSet::new(),
+            tasks: Tasks::new(),
             unchecked: BTreeSet::new(),
             vanished_ends: BTreeMap::new(),
         }
@@ -142,7 +142,7 @@ impl Expiry {
 
     /// The next result, or `None` if nothing is being read. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Expiring> {
-        self.tasks.join_next().await?.ok()
+        self.tasks.join_next().await
     }
 }
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::{ConsumerRecord, Offset};
+use flotilla_worker::Tasks;
 use futures::StreamExt;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::context::Context;
@@ -26,7 +26,7 @@ pub(crate) type LeasedRecords = Vec<(MessagePlace, ConsumerRecord)>;
 
 pub(super) struct Inherited {
     leases: BTreeMap<MessagePlace, HandedLease>,
-    reading: JoinSet<LeasedRecords>,
+    reading: Tasks<LeasedRecords>,
     taken_over_at: Instant,
 }
 
@@ -34,7 +34,7 @@ impl Inherited {
     pub(super) fn new(leases: BTreeMap<MessagePlace, HandedLease>) -> Self {
         Self {
             leases,
-            reading: JoinSet::new(),
+            reading: Tasks::new(),
             taken_over_at: Instant::now(),
         }
     }
@@ -66,7 +66,7 @@ impl Inherited {
 
     /// `None` if nothing is being read. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<LeasedRecords> {
-        Some(self.reading.join_next().await?.unwrap_or_default())
+        self.reading.join_next().await
     }
 
     pub(super) fn take_all(&mut self) -> BTreeMap<MessagePlace, HandedLease> {

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use flotilla_client::{Client, ClientError, FetchedRecords, Offset, TopicName};
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 
 use crate::progress::{MessagePlace, Source};
 use crate::topic::fetch_again;
@@ -33,7 +33,7 @@ pub(crate) struct Refetches {
     trying: usize,
     /// The others have their turn before it is tried again.
     last_tried: Option<Source>,
-    tasks: JoinSet<Refetched>,
+    tasks: Tasks<Refetched>,
 }
 
 #[derive(Debug)]
@@ -130,7 +130,7 @@ impl Refetches {
 
     /// The next result, or `None` if nothing is being read.
     pub(crate) async fn next(&mut self) -> Option<Refetched> {
-        let refetched = self.tasks.join_next().await?.ok()?;
+        let refetched = self.tasks.join_next().await?;
         let source = refetched.source;
         self.running.remove(&source);
         self.trying -= usize::from(refetched.is_tried);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_client::{Client, ClientError, Offset, PartitionIndex, TopicName};
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 use tokio::time::Instant;
 
 use crate::context::Context;
@@ -21,7 +21,7 @@ const CONCURRENT_MAX: usize = 16;
 pub(super) struct Sorting {
     /// `None` while the partition is being read, otherwise when it can be read.
     sources: BTreeMap<Source, Option<Instant>>,
-    tasks: JoinSet<Sorted>,
+    tasks: Tasks<Sorted>,
 }
 
 /// The open messages of a partition, in their order.
@@ -54,7 +54,7 @@ impl Sorting {
 
     /// The next result, or `None` if nothing is being read.
     pub(super) async fn next(&mut self) -> Option<Sorted> {
-        self.tasks.join_next().await?.ok()
+        self.tasks.join_next().await
     }
 
     /// Reads as many partitions as possible.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use flotilla_client::ClientError;
 use flotilla_client::admin::{RequestDetails, SubscriptionDescription, SubscriptionRequest};
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 
 use self::prepare::{Redriven, Target, Topics};
 pub(crate) use self::queries::{Queries, QueryResult};
@@ -22,8 +22,8 @@ use crate::reading::Rewind;
 
 pub(crate) struct Requests {
     context: Arc<Context>,
-    rewinds: JoinSet<Result<Rewind, ClientError>>,
-    redrives: JoinSet<Result<Redrive, ClientError>>,
+    rewinds: Tasks<Result<Rewind, ClientError>>,
+    redrives: Tasks<Result<Redrive, ClientError>>,
 }
 
 /// A request whose messages are known.
@@ -43,8 +43,8 @@ impl Requests {
     pub(crate) fn new(context: Arc<Context>) -> Self {
         Self {
             context,
-            rewinds: JoinSet::new(),
-            redrives: JoinSet::new(),
+            rewinds: Tasks::new(),
+            redrives: Tasks::new(),
         }
     }
 
@@ -55,7 +55,7 @@ impl Requests {
         if number <= last {
             return None;
         }
-        self.redrives = JoinSet::new();
+        self.redrives = Tasks::new();
         let queued = listed.subscription.requests.range(last + 1..number);
         let queued = queued
             .filter(|(_, request)| matches!(request, SubscriptionRequest::Redrive(_)))
@@ -102,8 +102,8 @@ impl Requests {
     /// The next request that is prepared, or `None` if none is being prepared. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Result<Prepared, ClientError>> {
         tokio::select! {
-            Some(Ok(rewind)) = self.rewinds.join_next() => Some(rewind.map(Prepared::Rewind)),
-            Some(Ok(redrive)) = self.redrives.join_next() => Some(redrive.map(Prepared::Redrive)),
+            Some(rewind) = self.rewinds.join_next() => Some(rewind.map(Prepared::Rewind)),
+            Some(redrive) = self.redrives.join_next() => Some(redrive.map(Prepared::Redrive)),
             else => None,
         }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flotilla_client::admin::{
     RedriveOptions, SubscriptionAnswer, SubscriptionRequest, SubscriptionResult, TestResult,
 };
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 use tokio::time::Instant;
 
 use super::prepare::{self, Redriven, Topics};
@@ -21,7 +21,7 @@ pub(crate) struct Queries {
     context: Arc<Context>,
     /// The listed requests that this node has started.
     started: BTreeSet<u64>,
-    tasks: JoinSet<QueryResult>,
+    tasks: Tasks<QueryResult>,
 }
 
 pub(crate) struct QueryResult {
@@ -35,7 +35,7 @@ impl Queries {
         Self {
             context,
             started: BTreeSet::new(),
-            tasks: JoinSet::new(),
+            tasks: Tasks::new(),
         }
     }
 
@@ -65,7 +65,7 @@ impl Queries {
 
     /// The next result, or `None` if no request is in progress. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<QueryResult> {
-        self.tasks.join_next().await?.ok()
+        self.tasks.join_next().await
     }
 
     /// Adds the result to the report. Returns false if the request failed. It is repeated later.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_client::{ClientError, Offset, PartitionIndex};
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 use tokio::time::Instant;
 
 use super::blocked::OpenTransactions;
@@ -14,7 +14,7 @@ use crate::progress::Ledger;
 
 pub(crate) struct LagMeter {
     context: Arc<Context>,
-    tasks: JoinSet<Result<Measured, ClientError>>,
+    tasks: Tasks<Result<Measured, ClientError>>,
     arrivals: Arrivals,
     transactions: OpenTransactions,
     readable: BTreeSet<PartitionIndex>,
@@ -24,7 +24,7 @@ impl LagMeter {
     pub(crate) fn new(context: Arc<Context>) -> Self {
         Self {
             context,
-            tasks: JoinSet::new(),
+            tasks: Tasks::new(),
             arrivals: Arrivals::default(),
             transactions: OpenTransactions::default(),
             readable: BTreeSet::new(),
@@ -45,7 +45,7 @@ impl LagMeter {
 
     /// The next measurement, or `None` if it failed or none is in progress. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Measured> {
-        self.tasks.join_next().await?.ok()?.ok()
+        self.tasks.join_next().await?.ok()
     }
 
     /// Applies a measurement. Returns the number of messages that have arrived since the first one.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_client::ClientError;
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 
 use super::survey::{Questions, Survey, TimestampsOfExpiry, survey};
 use crate::context::Context;
@@ -11,7 +11,7 @@ use crate::progress::Ledger;
 
 pub(crate) struct Surveyor {
     context: Arc<Context>,
-    tasks: JoinSet<Result<Survey, ClientError>>,
+    tasks: Tasks<Result<Survey, ClientError>>,
     latest: Option<Survey>,
 }
 
@@ -19,7 +19,7 @@ impl Surveyor {
     pub(crate) fn new(context: Arc<Context>) -> Self {
         Self {
             context,
-            tasks: JoinSet::new(),
+            tasks: Tasks::new(),
             latest: None,
         }
     }
@@ -53,6 +53,6 @@ impl Surveyor {
 
     /// The next result, or `None` if no survey is in progress. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Result<Survey, ClientError>> {
-        self.tasks.join_next().await?.ok()
+        self.tasks.join_next().await
     }
 }

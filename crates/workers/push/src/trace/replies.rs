@@ -10,9 +10,8 @@ use flotilla_client::internal::{compute_share, trace_reply};
 use flotilla_client::{
     Client, ClientError, ConsumerRecord, FetchOptions, JobOwnership, OffsetSpec,
 };
-use flotilla_worker::{Clock, receive_questions};
+use flotilla_worker::{Clock, receive_questions, spawn_child};
 use tokio::sync::{mpsc, oneshot};
-use tokio_util::task::AbortOnDropHandle;
 
 use super::entry::Block;
 use super::log::{History, read};
@@ -68,7 +67,7 @@ impl Replies {
             (self.clock)(),
         );
         // On another thread, because the deliveries must not wait for it.
-        let reading = AbortOnDropHandle::new(tokio::spawn(reading));
+        let reading = spawn_child(reading);
         let mut history = match reading.await {
             Ok(history) => history?,
             Err(_) => History::default(),

@@ -2,7 +2,7 @@
 
 use flotilla_client::{Client, ClientError, ErrorCode, PartitionIndex, ProducerOwner, TopicName};
 use flotilla_postgres::Lsn;
-use tokio::task::JoinSet;
+use flotilla_worker::Tasks;
 
 use crate::continuity::Written;
 use crate::error::CaptureError;
@@ -36,7 +36,7 @@ impl Partitions {
                     .extend((0..*count).map(|index| (topic.clone(), PartitionIndex::new(index))));
             }
         }
-        let (mut opening, mut latest) = (JoinSet::new(), Written::default());
+        let (mut opening, mut latest) = (Tasks::new(), Written::default());
         loop {
             while opening.len() < OPENING_MAX
                 && let Some((topic, partition)) = waiting.pop()
@@ -46,7 +46,6 @@ impl Partitions {
             let Some(opened) = opening.join_next().await else {
                 return Ok(latest);
             };
-            let opened = opened.map_err(|error| CaptureError::Transient(error.to_string()))?;
             if let Some((position, number)) = opened? {
                 latest.record = latest.record.max(Some(position));
                 // Records that belong to no transaction have the highest number.
