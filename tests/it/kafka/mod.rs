@@ -1,5 +1,6 @@
 //! The port for Kafka's clients.
 
+mod acls;
 mod administration;
 mod bad_input;
 mod fetch;

@@ -122,7 +122,7 @@ async fn allow(operator: &Client, principal: &str) {
         .unwrap();
 }
 
-fn guarded_settings(more: &[(&'static str, &str)]) -> ClusterOptions {
+pub(super) fn guarded_settings(more: &[(&'static str, &str)]) -> ClusterOptions {
     let all = [("listen.kafka", ""), ("auth.enabled", "true")]
         .into_iter()
         .chain(more.iter().copied());

@@ -3,7 +3,8 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use flotilla_types::{CertificateIdentity, NodeId, Timestamp};
+use flotilla_types::kafka_user::SUBJECT_CLAIM;
+use flotilla_types::{CertificateIdentity, NodeId, Principal, PrincipalKind, Timestamp};
 use rustls::pki_types::CertificateDer;
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
@@ -12,12 +13,15 @@ use x509_parser::parse_x509_certificate;
 
 use crate::admission::Admission;
 use crate::connection::ConnectionHandle;
+use crate::distinguished_name;
 
 /// The names in a certificate. They are trustworthy only if TLS has verified the certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateNames {
     /// The subject's common name (RFC 5280, section 4.1.2.6), if it has exactly one.
     common_name: Option<String>,
+    /// The whole subject, as Kafka writes it.
+    subject: String,
     /// The DNS names among the subject's alternative names (RFC 5280, section 4.2.1.6), in lower case.
     dns_names: Vec<String>,
     expires_at: Timestamp,
@@ -56,6 +60,7 @@ impl CertificateNames {
         });
         Some(Self {
             common_name: common_name.map(str::to_owned),
+            subject: distinguished_name::write(certificate.subject())?,
             dns_names: dns_names.collect(),
             expires_at: Timestamp::from_millis(
                 certificate
@@ -169,6 +174,16 @@ impl RemoteCertificate {
             expires_at: names.expires_at(),
         })
     }
+
+    /// Adds the subject of the certificate to a caller that has authenticated with it, so that rules can name the subject.
+    pub fn add_subject(&self, caller: Principal) -> Principal {
+        match self.names() {
+            Some(names) if caller.kind() == PrincipalKind::Certificate => {
+                caller.with_facts([], [(SUBJECT_CLAIM.to_owned(), names.subject.clone())])
+            }
+            _ => caller,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -178,6 +193,7 @@ mod tests {
     fn named(names: &[&str]) -> CertificateNames {
         CertificateNames {
             common_name: None,
+            subject: String::new(),
             dns_names: names.iter().map(|name| (*name).to_owned()).collect(),
             expires_at: Timestamp::from_millis(0),
         }

@@ -21,6 +21,7 @@ mod certificate;
 mod conditions;
 mod connection;
 mod database;
+mod distinguished_name;
 mod essential;
 mod keyring;
 pub mod limits;

@@ -11,20 +11,18 @@ const RULES_MAX: usize = 5;
 
 /// The words of a rule.
 #[derive(Clone, Copy)]
-struct Rule<'a> {
-    text: &'a str,
-    principal: &'a str,
+pub(crate) struct Rule<'a> {
+    pub(crate) text: &'a str,
+    pub(crate) principal: &'a str,
     action: &'a str,
-    kind: &'a str,
+    pub(crate) kind: &'a str,
     /// Empty for `cluster` and `access`.
-    name: &'a str,
+    pub(crate) name: &'a str,
 }
 
 pub(crate) fn examine(findings: &mut Findings, rules: &[String], has_services: bool) {
     let rules = rules.iter().filter_map(|text| Rule::parse(text));
-    let rules: Vec<_> = rules
-        .filter(|rule| !rule.action.starts_with("deny-"))
-        .collect();
+    let rules: Vec<_> = rules.filter(|rule| !rule.is_denial()).collect();
     let refused = rules.iter().filter(|rule| rule.is_refused());
     if let Some(listed) = first_of(refused) {
         let problem = format!(
@@ -129,7 +127,7 @@ fn examine_missing_topics(findings: &mut Findings, rules: &[Rule<'_>]) {
 }
 
 impl<'a> Rule<'a> {
-    fn parse(text: &'a str) -> Option<Self> {
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
         let mut words = text.split(' ');
         let (principal, action, resource) = (words.next()?, words.next()?, words.next()?);
         let (kind, name) = resource.split_once(':').unwrap_or((resource, ""));
@@ -140,6 +138,10 @@ impl<'a> Rule<'a> {
             kind,
             name,
         })
+    }
+
+    pub(crate) fn is_denial(&self) -> bool {
+        self.action.starts_with("deny-")
     }
 
     /// Whether it is meant for internal names, and has no effect on some of them.
@@ -177,7 +179,7 @@ impl<'a> Rule<'a> {
 }
 
 /// The first of the rules. `None` if there are none.
-fn first_of<'a>(rules: impl Iterator<Item = &'a Rule<'a>>) -> Option<String> {
+pub(crate) fn first_of<'a>(rules: impl Iterator<Item = &'a Rule<'a>>) -> Option<String> {
     let mut texts: Vec<_> = rules.map(|rule| format!("`{}`", rule.text)).collect();
     if texts.len() > RULES_MAX {
         let more = texts.split_off(RULES_MAX).len();

@@ -6,6 +6,7 @@ use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 
 use crate::decoding::{self, UndecodedKeys};
 use crate::findings::{Finding, Findings, Severity};
+use crate::unmatched_rules::{self, PossibleCallers};
 use crate::{
     access_rules, conditions, nodes, placement, recoveries, topics, transactions, visibility, work,
 };
@@ -16,6 +17,8 @@ pub struct Examination {
     pub nodes: Result<Vec<NodeReport>, ClientError>,
     /// Empty if the caller may not list them.
     rules: Result<Vec<String>, ClientError>,
+    /// The names of API keys and users. `None` if no rule needs them.
+    keys: Option<Result<Vec<String>, ClientError>>,
     transactions: Result<Vec<TransactionSummary>, ClientError>,
     undecoded_keys: Result<UndecodedKeys, ClientError>,
     /// The kinds of things of which the caller may not describe all.
@@ -52,12 +55,17 @@ impl Examination {
             Err(error) if error.code() == ErrorCode::PermissionDenied => Ok(Vec::new()),
             rules => rules,
         };
+        let keys = match &rules {
+            Ok(rules) if !rules.is_empty() => Some(Box::pin(key_names(admin)).await),
+            _ => None,
+        };
         let survey = survey?;
         Ok(Self {
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             survey,
             nodes,
             rules,
+            keys,
             transactions,
             partly_hidden,
             quota: None,
@@ -82,6 +90,7 @@ impl Examination {
             survey,
             nodes: Ok(Vec::new()),
             rules: Ok(Vec::new()),
+            keys: None,
             transactions,
             partly_hidden: Vec::new(),
             quota: Some(quota),
@@ -122,6 +131,7 @@ impl Examination {
             self.rules.as_deref().unwrap_or_default(),
             has_services,
         );
+        self.examine_unmatched_rules(&mut findings);
         if survey
             .topics
             .keys()
@@ -148,6 +158,10 @@ impl Examination {
                 self.quota.as_ref().and_then(|quota| quota.as_ref().err()),
             ),
             ("access rules", self.rules.as_ref().err()),
+            (
+                "keys",
+                self.keys.as_ref().and_then(|keys| keys.as_ref().err()),
+            ),
         ] {
             if let Some(error) = error {
                 let problem = format!(
@@ -164,4 +178,16 @@ impl Examination {
         }
         findings.sorted()
     }
+
+    fn examine_unmatched_rules(&self, findings: &mut Findings) {
+        let keys = self.keys.as_ref().and_then(|keys| keys.as_deref().ok());
+        let callers = PossibleCallers::new(keys, self.nodes.as_deref().unwrap_or_default());
+        let rules = self.rules.as_deref().unwrap_or_default();
+        unmatched_rules::examine(findings, rules, &callers);
+    }
+}
+
+async fn key_names(admin: &Admin) -> Result<Vec<String>, ClientError> {
+    let keys = admin.list_keys().await?;
+    Ok(keys.into_iter().map(|key| key.name).collect())
 }

@@ -18,6 +18,7 @@ mod recoveries;
 mod replication;
 mod topics;
 mod transactions;
+mod unmatched_rules;
 mod visibility;
 mod work;
 

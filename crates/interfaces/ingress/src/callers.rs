@@ -26,6 +26,14 @@ const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a request is tried after the node has found that it reaches no majority.
 const NO_MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Whether callers must authenticate, and whether an issuer of tokens is trusted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuthMode {
+    Off,
+    WithoutTokens,
+    WithTokens,
+}
+
 /// Authenticates callers.
 pub trait Authenticator: Send + Sync + 'static {
     /// The principal of these credentials, which can be empty. The error names the failed check and the reason.
@@ -40,6 +48,10 @@ pub trait Authenticator: Send + Sync + 'static {
     /// The time until a token expires. `None` if it does not, or if it is not valid.
     fn time_left<'a>(&'a self, _token: &'a str) -> BoxFuture<'a, Option<Duration>> {
         Box::pin(std::future::ready(None))
+    }
+
+    fn mode(&self) -> AuthMode {
+        AuthMode::WithoutTokens
     }
 
     /// Whether the caller may use the reserves of connections and memory.
@@ -85,11 +97,18 @@ pub struct OwnedCredentials {
     pub certificate: RemoteCertificate,
 }
 
+/// The credentials of one request.
+#[derive(Clone, Copy)]
+pub struct BorrowedCredentials<'a> {
+    pub token: Option<&'a str>,
+    pub certificate: Option<&'a RemoteCertificate>,
+}
+
 impl OwnedCredentials {
-    pub fn borrowed(&self) -> CallerCredentials<'_> {
-        CallerCredentials {
+    pub fn borrowed(&self) -> BorrowedCredentials<'_> {
+        BorrowedCredentials {
             token: self.token.as_deref(),
-            certificate: self.certificate.identity(),
+            certificate: Some(&self.certificate),
         }
     }
 }
@@ -138,20 +157,29 @@ impl Callers {
     /// Authenticates a caller and returns its clients.
     pub async fn enter(
         &self,
-        credentials: CallerCredentials<'_>,
+        credentials: BorrowedCredentials<'_>,
     ) -> Result<Arc<CallerClient>, AuthenticationError> {
         let client = self
             .shared
             .client
             .get()
             .ok_or(AuthenticationError::Starting)?;
-        let principal = self
-            .shared
-            .authenticator
-            .identify(credentials)
-            .await
-            .map_err(AuthenticationError::Refused)?;
+        let presented = CallerCredentials {
+            token: credentials.token,
+            certificate: credentials
+                .certificate
+                .and_then(RemoteCertificate::identity),
+        };
+        let identified = self.shared.authenticator.identify(presented).await;
+        let mut principal = identified.map_err(AuthenticationError::Refused)?;
+        if let Some(certificate) = credentials.certificate {
+            principal = certificate.add_subject(principal);
+        }
         self.caller(client, principal)
+    }
+
+    pub fn auth_mode(&self) -> AuthMode {
+        self.shared.authenticator.mode()
     }
 
     /// The client of the node itself, which has full access. `None` until [`Self::open`].

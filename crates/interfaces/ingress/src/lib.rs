@@ -15,7 +15,10 @@ mod publisher;
 pub mod told_errors;
 
 pub use allowance::Allowance;
-pub use callers::{AuthenticationError, Authenticator, CallerClient, Callers, OwnedCredentials};
+pub use callers::{
+    AuthMode, AuthenticationError, Authenticator, BorrowedCredentials, CallerClient, Callers,
+    OwnedCredentials,
+};
 pub use connections::serve_connections;
 pub use flotilla_identity::ScramKey;
 pub use flotilla_quota::{Account, MaxDelay, Rate, Seat};

@@ -65,7 +65,11 @@ impl AuthLayer {
                     (Some(admission), Err(_)) => admission.refuse(),
                     (None, _) => {}
                 }
-                identified
+                let (caller, valid_until) = identified?;
+                match certificate {
+                    Some(certificate) => Ok((certificate.add_subject(caller), valid_until)),
+                    None => Ok((caller, valid_until)),
+                }
             }
             Self::Peers => {
                 let metadata = MetadataMap::from_headers(std::mem::take(&mut head.headers));

@@ -10,6 +10,7 @@ use flotilla_identity::{
 use flotilla_protocol::ApiError;
 use flotilla_state::access::AccessKey;
 use flotilla_state::metadata::MetadataState;
+use flotilla_types::kafka_user::SUBJECT_CLAIM;
 use flotilla_types::{
     CallerCredentials, CertificateIdentity, ErrorCode, KeyName, Principal, PrincipalKind,
 };
@@ -215,8 +216,12 @@ fn principal_of(verified: &VerifiedToken) -> Result<Principal, ApiError> {
     let claims = verified
         .claims
         .iter()
-        .filter(|(name, _)| !OF_ONE_TOKEN.contains(&name.as_str()))
+        .filter(|(name, _)| *name != SUBJECT_CLAIM && !OF_ONE_TOKEN.contains(&name.as_str()))
         .map(|(name, value)| (name.clone(), value.clone()));
+    // A rule can deny the subject, so it must not be among the claims that are dropped.
+    let subject = verified.subject.clone();
+    let subject = subject.map(|subject| (SUBJECT_CLAIM.to_owned(), subject));
+    let claims = subject.into_iter().chain(claims);
     Ok(principal.with_facts(verified.scopes.iter().cloned(), claims))
 }
 
@@ -267,6 +272,15 @@ mod tests {
             claims: claims.collect::<BTreeMap<_, _>>(),
             expires_at: Timestamp::from_millis(0),
         }
+    }
+
+    #[test]
+    fn subject_is_kept_among_many_claims() {
+        let mut verified = token(&[]);
+        verified.claims = (0..32).map(|n| (format!("a{n}"), "x".to_owned())).collect();
+        verified.subject = Some("ann".to_owned());
+        let principal = principal_of(&verified).unwrap();
+        assert_eq!(principal.claim(SUBJECT_CLAIM), Some("ann"));
     }
 
     #[test]

@@ -15,8 +15,8 @@ use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
-use flotilla_client::{CallerCredentials, ErrorCode, bearer};
-use flotilla_ingress::{CallerClient, OwnedCredentials, Rate};
+use flotilla_client::{ErrorCode, bearer};
+use flotilla_ingress::{BorrowedCredentials, CallerClient, OwnedCredentials, Rate};
 use flotilla_net::RemoteCertificate;
 use serde::de::DeserializeOwned;
 
@@ -69,7 +69,7 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
 impl Caller {
     pub(crate) async fn authenticate(
         state: &HttpState,
-        credentials: CallerCredentials<'_>,
+        credentials: BorrowedCredentials<'_>,
     ) -> Result<Self, Problem> {
         let has_token = credentials.token.is_some();
         match state.callers.enter(credentials).await {
@@ -84,9 +84,9 @@ impl Caller {
     /// Also counts the connection against the caller.
     async fn of_request(parts: &Parts, state: &HttpState) -> Result<Self, Problem> {
         let certificate = parts.extensions.get::<RemoteCertificate>();
-        let credentials = CallerCredentials {
+        let credentials = BorrowedCredentials {
             token: token(&parts.headers)?,
-            certificate: certificate.and_then(RemoteCertificate::identity),
+            certificate,
         };
         let caller = Self::authenticate(state, credentials).await;
         match (certificate.map(RemoteCertificate::admission), &caller) {

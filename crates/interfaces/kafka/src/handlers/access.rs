@@ -1,14 +1,18 @@
 //! DescribeAcls, CreateAcls and DeleteAcls.
 
-use flotilla_client::Client;
+use std::collections::HashSet;
 
-use super::Handled;
+use flotilla_client::Client;
+use flotilla_ingress::AuthMode;
+
 use super::response_error::{ResponseError, write_error};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
 use crate::limits::KAFKA_ACL_FILTERS_MAX;
 use crate::mapping::acl::Acl;
+use crate::mapping::acl_user::KnownUsers;
 
 pub(super) async fn describe(
     client: &Client,
@@ -28,20 +32,19 @@ pub(super) async fn describe(
 }
 
 pub(super) async fn create(
+    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
+    let acls = request.structures(read_acl)?;
+    let mode = call.session.auth_mode();
+    let known = known_users(client, mode).await;
     let mut errors = Vec::new();
-    for acl in request.structures(read_acl)? {
-        errors.push(match acl.to_rule() {
-            Ok(rule) => client
-                .admin()
-                .change_access_rules(vec![rule], Vec::new())
-                .await
-                .err()
-                .map(ResponseError::of_cluster),
-            Err(message) => Some(ResponseError::new(KafkaError::INVALID_REQUEST, message)),
+    for acl in acls {
+        errors.push(match &known {
+            Ok(known) => grant(client, &acl, mode, known).await.err(),
+            Err(error) => Some(error.clone()),
         });
     }
     response.throttle_time();
@@ -83,18 +86,56 @@ pub(super) async fn delete(
     Ok(())
 }
 
-/// The rules that a filter finds, and the same as ACLs.
+async fn known_users(client: &Client, mode: AuthMode) -> Result<KnownUsers, ResponseError> {
+    if mode != AuthMode::WithTokens {
+        return Ok(KnownUsers::default());
+    }
+    let keys = client.admin().list_keys().await;
+    let keys = keys.map_err(ResponseError::of_cluster)?;
+    Ok(KnownUsers {
+        accepts_tokens: true,
+        keys: keys.into_iter().map(|key| key.name).collect(),
+    })
+}
+
+async fn grant(
+    client: &Client,
+    acl: &Acl,
+    mode: AuthMode,
+    known: &KnownUsers,
+) -> Result<(), ResponseError> {
+    let rules = acl
+        .to_rules(known)
+        .map_err(|error| ResponseError::new(KafkaError::INVALID_REQUEST, error.to_string()))?;
+    if acl.is_denial() && mode == AuthMode::Off {
+        let message = "auth.enabled is off, so this ACL would deny nothing: turn it on first, or prepare the rule with \
+                       `flotilla acl deny`";
+        return Err(ResponseError::new(KafkaError::SECURITY_DISABLED, message));
+    }
+    client
+        .admin()
+        .change_access_rules(rules, Vec::new())
+        .await
+        .map_err(ResponseError::of_cluster)?;
+    Ok(())
+}
+
+/// The rules that a filter finds, and the ACLs that they form.
 async fn find(client: &Client, filter: &Acl) -> Result<(Vec<String>, Vec<Acl>), ResponseError> {
     let rules = client
         .admin()
         .list_access_rules()
         .await
         .map_err(ResponseError::of_cluster)?;
-    let found = rules.into_iter().filter_map(|rule| {
-        let acl = Acl::from_rule(&rule).filter(|acl| filter.finds(acl))?;
-        Some((rule, acl))
+    let all: HashSet<_> = rules.iter().map(String::as_str).collect();
+    let found = rules.iter().filter_map(|rule| {
+        let acl = Acl::from_rule(rule, &all).filter(|acl| filter.finds(acl))?;
+        Some((rule.clone(), acl))
     });
-    Ok(found.unzip())
+    let (rules, mut acls): (Vec<_>, Vec<_>) = found.unzip();
+    let mut listed = HashSet::new();
+    acls.retain(|acl| listed.insert(acl.clone()));
+    Ok((rules, acls))
 }
 
 async fn revoke(client: &Client, filter: &Acl) -> Result<Vec<Acl>, ResponseError> {

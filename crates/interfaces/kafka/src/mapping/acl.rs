@@ -1,6 +1,10 @@
-//! Access rules in the form of Kafka's ACLs. An ACL that no rule expresses exactly is refused.
+//! Access rules in the form of Kafka's ACLs. An ACL that rules cannot express is refused.
+
+use std::collections::HashSet;
 
 use flotilla_client::internal::group_names::{escape, stored_id, unescape};
+
+use super::acl_user::{KnownUsers, UserError, listed_user, principal_of, rule_principals};
 
 /// In a filter: any value.
 const ANY: i8 = 1;
@@ -30,7 +34,7 @@ const ACTIONS: [(i8, &str); 7] = [
 ];
 
 /// An ACL, or a filter for ACLs. Only a filter has `None`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Acl {
     pub(crate) resource_type: i8,
     pub(crate) name: Option<String>,
@@ -41,11 +45,22 @@ pub(crate) struct Acl {
     pub(crate) permission: i8,
 }
 
+/// Why an ACL is refused. The message says what to change.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AclError {
+    #[error(transparent)]
+    User(#[from] UserError),
+    #[error("{0}")]
+    Unsupported(&'static str),
+}
+
 impl Acl {
     /// `None` for rules about resources that Kafka does not have. Other patterns than prefixes are shown as they are written.
-    pub(crate) fn from_rule(rule: &str) -> Option<Self> {
+    pub(crate) fn from_rule(rule: &str, all_rules: &HashSet<&str>) -> Option<Self> {
         let mut words = rule.split(' ');
         let (principal, action, resource) = (words.next()?, words.next()?, words.next()?);
+        let has_sibling =
+            |other: &str| all_rules.contains(format!("{other} {action} {resource}").as_str());
         let (permission, action) = match action.strip_prefix(DENIAL_PREFIX) {
             Some(denied) => (DENY, denied),
             None => (ALLOW, action),
@@ -62,15 +77,30 @@ impl Acl {
             resource_type,
             name: Some(prefix.unwrap_or(&name).to_owned()),
             pattern_type: if prefix.is_some() { PREFIXED } else { LITERAL },
-            principal: Some(user_of(principal)),
+            principal: Some(listed_user(principal, has_sibling)),
             host: Some("*".to_owned()),
             operation: ACTIONS.iter().find(|(_, ours)| *ours == action)?.0,
             permission,
         })
     }
 
-    /// The error says what to change.
-    pub(crate) fn to_rule(&self) -> Result<String, &'static str> {
+    pub(crate) const fn is_denial(&self) -> bool {
+        self.permission == DENY
+    }
+
+    /// The rules that together express this ACL.
+    pub(crate) fn to_rules(&self, known: &KnownUsers) -> Result<Vec<String>, AclError> {
+        let rest = self.action_and_resource().map_err(AclError::Unsupported)?;
+        let user = self.principal.as_deref().unwrap_or_default();
+        let principals = rule_principals(user, self.is_denial(), known)?;
+        let rules = principals
+            .iter()
+            .map(|principal| format!("{principal} {rest}"));
+        Ok(rules.collect())
+    }
+
+    /// The last two words of its rules.
+    fn action_and_resource(&self) -> Result<String, &'static str> {
         let effect = match self.permission {
             ALLOW => "",
             DENY => DENIAL_PREFIX,
@@ -79,8 +109,6 @@ impl Acl {
         if self.host.as_deref() != Some("*") {
             return Err("access rules apply to all hosts: leave out the host");
         }
-        let principal = self.principal.as_deref().and_then(principal_of);
-        let principal = principal.ok_or("the principal must begin with User:")?;
         let action = ACTIONS.iter().find(|(theirs, _)| *theirs == self.operation);
         let (_, action) = action.ok_or("the operation must be All, Read, Write, Create, Delete, Alter or Describe; the last two include the settings")?;
         let action = format!("{effect}{action}");
@@ -102,10 +130,11 @@ impl Acl {
             _ => return Err("the resource must be *, or a name or prefix of A-Z a-z 0-9 . _ -"),
         };
         match self.resource_type {
-            TOPIC => Ok(format!("{principal} {action} topic:{pattern}")),
-            GROUP => Ok(format!("{principal} {action} group:{pattern}")),
-            TRANSACTIONAL_ID => Ok(format!("{principal} {action} transaction:{pattern}")),
-            CLUSTER => Ok(format!("{principal} {action} cluster")),
+            TOPIC => Ok(format!("{action} topic:{pattern}")),
+            GROUP => Ok(format!("{action} group:{pattern}")),
+            TRANSACTIONAL_ID => Ok(format!("{action} transaction:{pattern}")),
+            CLUSTER if pattern == CLUSTER_NAME => Ok(format!("{action} cluster")),
+            CLUSTER => Err("the name of the cluster must be kafka-cluster"),
             _ => Err("the resource must be a topic, a group, a transactional id or the cluster"),
         }
     }
@@ -132,27 +161,13 @@ impl Acl {
     }
 }
 
-/// `User:NAME` is an API key. Other principals are written as in rules, after `User:`.
-pub(super) fn principal_of(user: &str) -> Option<String> {
-    Some(match user.strip_prefix("User:")? {
-        "ANONYMOUS" => "anonymous".to_owned(),
-        name if name == "*" || name.contains(':') => name.to_owned(),
-        name => format!("key:{name}"),
-    })
-}
-
-pub(super) fn user_of(principal: &str) -> String {
-    let name = match principal {
-        "anonymous" => "ANONYMOUS",
-        "key:*" | "key:ANONYMOUS" => principal,
-        _ => principal.strip_prefix("key:").unwrap_or(principal),
-    };
-    format!("User:{name}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn acl_of(rule: &str) -> Acl {
+        Acl::from_rule(rule, &HashSet::new()).unwrap()
+    }
 
     #[test]
     fn rules_round_trip() {
@@ -164,34 +179,40 @@ mod tests {
             "* describe topic:*",
             "* deny-publish topic:orders",
             "anonymous describe cluster",
+            "certificate:user=CN=billing,O=A%20B publish topic:orders",
         ] {
-            assert_eq!(Acl::from_rule(rule).unwrap().to_rule().unwrap(), rule);
+            assert_eq!(
+                acl_of(rule).to_rules(&KnownUsers::default()).unwrap(),
+                [rule]
+            );
         }
     }
 
     #[test]
     fn no_rule_allows_more_than_its_acl() {
-        let changes: [fn(&mut Acl); 5] = [
+        let changes: [fn(&mut Acl); 6] = [
             |acl| acl.permission = ANY,
             |acl| acl.host = Some("192.0.2.1".to_owned()),
             |acl| acl.name = Some("ord*".to_owned()),
             |acl| (acl.name, acl.pattern_type) = (None, PREFIXED),
             |acl| acl.operation = 11,
+            |acl| acl.resource_type = CLUSTER,
         ];
         for change in changes {
-            let mut acl = Acl::from_rule("key:billing consume topic:orders").unwrap();
+            let mut acl = acl_of("key:billing consume topic:orders");
             change(&mut acl);
-            assert!(acl.to_rule().is_err(), "{acl:?}");
+            assert!(acl.to_rules(&KnownUsers::default()).is_err(), "{acl:?}");
         }
-        let mut acl = Acl::from_rule("key:billing consume topic:*").unwrap();
+        let mut acl = acl_of("key:billing consume topic:*");
         acl.pattern_type = PREFIXED;
-        assert!(acl.to_rule().unwrap_err().contains("the literal name *"));
+        let refusal = acl.to_rules(&KnownUsers::default()).unwrap_err();
+        assert!(refusal.to_string().contains("the literal name *"));
     }
 
     #[test]
     fn only_a_matching_filter_finds_prefixes_of_its_name() {
-        let prefix = Acl::from_rule("key:billing consume topic:ord*").unwrap();
-        let mut filter = Acl::from_rule("key:billing consume topic:orders").unwrap();
+        let prefix = acl_of("key:billing consume topic:ord*");
+        let mut filter = acl_of("key:billing consume topic:orders");
         assert!(!filter.finds(&prefix));
         filter.pattern_type = MATCH;
         assert!(filter.finds(&prefix));

@@ -3,7 +3,7 @@
 use flotilla_client::admin::QuotaUpdate;
 use flotilla_client::{QuotaKind, QuotaLimits};
 
-use super::acl::{principal_of, user_of};
+use super::acl_user::{principal_of, user_of};
 
 /// The only type of entity.
 pub(crate) const USER: &str = "user";
@@ -18,7 +18,7 @@ const KEYS: [(&str, QuotaKind); 2] = [
 /// The type and the name of a part of an entity. `None` is the default.
 pub(crate) type EntityPart = (String, Option<String>);
 
-/// The principal of a user, with the same names as in ACLs.
+/// The principal of a user.
 pub(crate) fn principal_named(user: Option<&str>) -> String {
     let principal = user.and_then(|name| principal_of(&format!("{USER_PREFIX}{name}")));
     principal.unwrap_or_else(|| DEFAULT_USER.to_owned())

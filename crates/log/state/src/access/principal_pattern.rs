@@ -1,9 +1,10 @@
 //! The principals to which an access rule applies.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use flotilla_types::limits::PRINCIPAL_CLAIM_BYTES_MAX;
-use flotilla_types::{Principal, PrincipalKind};
+use flotilla_types::{Principal, PrincipalKind, kafka_user};
 
 use super::AccessRuleError;
 
@@ -21,6 +22,7 @@ pub(super) enum Subject {
     Kind(PrincipalKind),
     /// Authenticated with a token that has this scope.
     Scope(String),
+    /// With this name, or with the subject after `user=`.
     Named(PrincipalKind, String),
 }
 
@@ -58,8 +60,36 @@ impl PrincipalPattern {
             Subject::Proven => kind != PrincipalKind::Anonymous,
             Subject::Kind(wanted) => kind == *wanted,
             Subject::Scope(scope) => kind == PrincipalKind::Token && principal.has_scope(scope),
-            Subject::Named(wanted, name) => kind == *wanted && principal.name() == name,
+            Subject::Named(wanted, name) => {
+                kind == *wanted
+                    && match self.kafka_user() {
+                        Some((_, user)) => kafka_user::of(principal) == Some(&*user),
+                        None => principal.name() == name,
+                    }
+            }
         }
+    }
+
+    /// The method and the user, if the pattern names a caller as Kafka does.
+    pub(super) fn kafka_user(&self) -> Option<(PrincipalKind, Cow<'_, str>)> {
+        let Subject::Named(kind, name) = &self.0 else {
+            return None;
+        };
+        Some((*kind, kafka_user::from_rule_principal(*kind, name)?))
+    }
+
+    /// Whether the pattern may mean this principal although it does not match. Kafka can be set up to name a caller by its
+    /// client id or common name. The subject of a certificate is not known if an earlier release has authenticated it, or if
+    /// it was given work by name.
+    pub(super) fn may_mean(&self, principal: &Principal) -> bool {
+        let Some((kind, user)) = self.kafka_user() else {
+            return false;
+        };
+        let has_common_name =
+            || kafka_user::common_names(&user).any(|name| name == principal.name());
+        kind == principal.kind()
+            && (user == principal.name()
+                || (kafka_user::of(principal).is_none() && has_common_name()))
     }
 }
 

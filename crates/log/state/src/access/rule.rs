@@ -68,9 +68,11 @@ impl AccessRule {
     }
 
     /// Whether the rule is about this principal. A denial for `*` includes anonymous callers: otherwise a caller could
-    /// evade it by leaving out its credentials.
+    /// evade it by leaving out its credentials. A denial for a user of Kafka includes every caller that it may mean.
     pub fn applies_to(&self, principal: &Principal) -> bool {
-        self.principal.matches(principal) || (self.is_denial && self.principal.0 == Subject::Proven)
+        self.principal.matches(principal)
+            || (self.is_denial
+                && (self.principal.0 == Subject::Proven || self.principal.may_mean(principal)))
     }
 
     pub fn principal(&self) -> &PrincipalPattern {

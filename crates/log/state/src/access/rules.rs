@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use flotilla_types::{Principal, PrincipalKind};
+use flotilla_types::{Principal, PrincipalKind, kafka_user};
 
 use super::principal_pattern::Subject;
 use super::{AccessAction, AccessRule, Resource, ResourceKind};
@@ -27,6 +27,8 @@ struct Index {
     kinds: BTreeMap<PrincipalKind, Granted>,
     scopes: BTreeMap<String, Granted>,
     names: BTreeMap<PrincipalKind, BTreeMap<String, Granted>>,
+    /// By the name that Kafka gives to the caller.
+    kafka_users: BTreeMap<PrincipalKind, BTreeMap<String, Granted>>,
 }
 
 /// Rules for the same principals, by resource.
@@ -167,6 +169,20 @@ impl AccessRules {
 
 impl Index {
     fn insert(&mut self, rule: Arc<AccessRule>) {
+        if let Some((kind, user)) = rule.principal().kafka_user() {
+            if rule.is_denial() {
+                let names = self.names.entry(kind).or_default();
+                for name in kafka_user::common_names(&user).chain([user.to_string()]) {
+                    names.entry(name).or_default().insert(rule.clone());
+                }
+            }
+            let users = self.kafka_users.entry(kind).or_default();
+            users
+                .entry(user.into_owned())
+                .or_default()
+                .insert(rule.clone());
+            return;
+        }
         let granted = match &rule.principal().0 {
             Subject::Anonymous => &mut self.anonymous,
             Subject::Proven => &mut self.proven,
@@ -188,10 +204,12 @@ impl Index {
         };
         let names = self.names.get(&kind);
         let named = names.and_then(|names| names.get(principal.name()));
+        let users = self.kafka_users.get(&kind);
+        let as_user = users.and_then(|users| users.get(kafka_user::of(principal)?));
         // Most principals have few scopes, and most clusters have few rules for scopes.
         let scopes = principal.scopes();
         let scoped = scopes.filter_map(|scope| self.scopes.get(scope));
-        [Some(everybody), self.kinds.get(&kind), named]
+        [Some(everybody), self.kinds.get(&kind), named, as_user]
             .into_iter()
             .flatten()
             .chain(scoped)

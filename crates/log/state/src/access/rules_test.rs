@@ -342,3 +342,61 @@ fn underscore_in_a_pattern_matches_no_other_escaped_character() {
         );
     }
 }
+
+#[test]
+fn allowance_for_a_kafka_user_needs_the_exact_subject() {
+    let rules = rules(&[
+        "certificate:user=CN=pay,O=A%20B publish topic:orders",
+        "token:user=pay publish topic:orders",
+        "certificate:CN=pay publish topic:orders",
+        "key:CN=pay publish topic:orders",
+    ]);
+    for (principal, expected) in [
+        (with_claim("certificate:pay", "sub", "CN=pay,O=A B"), true),
+        (with_claim("certificate:pay", "sub", "CN=pay,O=C"), false),
+        (with_claim("certificate:pay", "sub", "CN=pay"), false),
+        (subject("certificate:pay"), false),
+        (subject("certificate:user=CN=pay,O=A%20B"), false),
+        (with_claim("token:app", "sub", "pay"), true),
+        (with_claim("token:pay", "sub", "ann"), false),
+        (subject("token:pay"), true),
+        (subject("token:user=pay"), false),
+        (subject("key:pay"), false),
+    ] {
+        let allowed = allows(&rules, &principal, "publish topic:orders");
+        assert_eq!(
+            allowed,
+            expected,
+            "{principal} {:?}",
+            principal.claim("sub")
+        );
+    }
+}
+
+#[test]
+fn denial_for_a_kafka_user_covers_every_caller_that_it_may_mean() {
+    let rules = rules(&[
+        "* publish topic:orders",
+        "certificate:user=CN=pay,O=A%20B deny-publish topic:orders",
+        "certificate:user=shop deny-publish topic:orders",
+        "token:user=pay deny-publish topic:orders",
+    ]);
+    for (principal, expected) in [
+        (with_claim("certificate:pay", "sub", "CN=pay,O=A B"), false),
+        (with_claim("certificate:pay", "sub", "CN=pay,O=C"), true),
+        (subject("certificate:pay"), false),
+        (with_claim("certificate:shop", "sub", "CN=shop"), false),
+        (with_claim("token:app", "sub", "pay"), false),
+        (with_claim("token:pay", "sub", "ann"), false),
+        (with_claim("token:app", "sub", "ann"), true),
+        (subject("key:pay"), true),
+    ] {
+        let allowed = allows(&rules, &principal, "publish topic:orders");
+        assert_eq!(
+            allowed,
+            expected,
+            "{principal} {:?}",
+            principal.claim("sub")
+        );
+    }
+}
