@@ -72,11 +72,13 @@ class Client:
         output = self._output.read_text()
         return History(self.given, parse(output, "wrote"), parse(output, "read"))
 
-    def _failure(self) -> DeploymentError:
-        status = self._process.wait()
+    def describe(self) -> str:
         history = self.history()
-        progress = f"{len(history.acknowledged)} of {len(self.given)} records acknowledged and {len(history.read)} read"
-        return DeploymentError(f"the client in {self.language} exited with {status}, with {progress}:\n{self._log.read_text()[-3000:]}")
+        progress = f"{len(history.acknowledged)} of {len(self.given)} records acknowledged, {len(history.read)} read"
+        return f"--- the client in {self.language}: {progress}\n{self._log.read_text()[-1500:]}"
+
+    def _failure(self) -> DeploymentError:
+        return DeploymentError(f"the client in {self.language} exited with {self._process.wait()}")
 
 
 def main() -> int:
@@ -87,7 +89,13 @@ def main() -> int:
     try:
         with running(arguments.binary, dataclasses.replace(REFERENCE, zones=not arguments.loopback), arguments.directory) as deployment:
             deployment.team.run("--timeout=60s", "topic", "create", TOPIC, "--partitions", PARTITIONS)
-            found = run(deployment, [Client(language, directory, deployment, total) for language, directory in builds.items()])
+            clients = [Client(language, directory, deployment, total) for language, directory in builds.items()]
+            try:
+                found = run(deployment, clients)
+            except DeploymentError:
+                print(*(client.describe() for client in clients), sep="\n")
+                print(*(f"--- node {node.number}\n{node.process.log_tail()}" for node in deployment.nodes if node.process), sep="\n")
+                raise
     except DeploymentError as error:
         found = [str(error), *getattr(error, "__notes__", [])]
     summary = f"{total} records, written and read by the clients in {', '.join(builds)}; took {time.monotonic() - started:.0f} s"
