@@ -1,10 +1,11 @@
 //! The nodes for the demo: its own processes, or an existing cluster.
 
-use std::fmt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fmt, fs};
 
 use anyhow::{Context, ensure};
-use flotilla_client::{Client, ClientConfig, NodeId};
+use flotilla_client::{Client, ClientConfig, ClientTls, ClientTlsFiles, Credentials, NodeId};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -30,6 +31,29 @@ pub struct ExternalCluster {
     pub bootstrap: Vec<String>,
     pub kill_command: String,
     pub restart_command: String,
+    /// The certificate authorities, if the cluster uses TLS.
+    pub ca_file: Option<PathBuf>,
+    /// The key that creates, writes and reads the topic.
+    pub token_file: Option<PathBuf>,
+    /// The key that watches the nodes and moves leaders, if the other one may not.
+    pub operator_token_file: Option<PathBuf>,
+}
+
+impl ExternalCluster {
+    fn client_config(&self) -> anyhow::Result<ClientConfig> {
+        let mut config = ClientConfig::new(self.bootstrap.clone());
+        if let Some(ca_file) = &self.ca_file {
+            let files = ClientTlsFiles {
+                authorities: Some(ca_file.clone()),
+                own: None,
+            };
+            config.tls = Some(ClientTls::load(&files)?);
+        }
+        if let Some(token_file) = &self.token_file {
+            config.credentials = Some(read_credentials(token_file)?);
+        }
+        Ok(config)
+    }
 }
 
 impl DemoCluster {
@@ -38,13 +62,23 @@ impl DemoCluster {
     }
 
     pub(crate) async fn client(&self) -> anyhow::Result<Client> {
-        let bootstrap = match self {
-            Self::Own(cluster) => cluster.bootstrap(),
-            Self::Foreign(foreign) => foreign.bootstrap.clone(),
+        let config = match self {
+            Self::Own(cluster) => ClientConfig::new(cluster.bootstrap()),
+            Self::Foreign(foreign) => foreign.client_config()?,
         };
-        let context = format!("cannot connect to {}", bootstrap.join(","));
-        let client = Client::connect(ClientConfig::new(bootstrap)).await;
-        client.context(context)
+        let context = format!("cannot connect to {}", config.bootstrap.join(","));
+        Client::connect(config).await.context(context)
+    }
+
+    /// The client that watches the nodes and moves leaders.
+    pub(crate) fn operator(&self, client: &Client) -> anyhow::Result<Client> {
+        match self {
+            Self::Foreign(ExternalCluster {
+                operator_token_file: Some(token_file),
+                ..
+            }) => Ok(client.with_credentials(read_credentials(token_file)?)),
+            _ => Ok(client.clone()),
+        }
     }
 
     /// Kills a node without a graceful stop.
@@ -107,6 +141,12 @@ impl fmt::Display for DemoCluster {
             }
         }
     }
+}
+
+fn read_credentials(token_file: &Path) -> anyhow::Result<Credentials> {
+    let context = || format!("cannot read a key from {}", token_file.display());
+    let token = fs::read_to_string(token_file).with_context(context)?;
+    Credentials::bearer(token.trim()).with_context(context)
 }
 
 async fn run(command: &str, node: NodeId) -> anyhow::Result<()> {

@@ -84,11 +84,12 @@ async fn run_phases(
     account: &Account,
 ) -> anyhow::Result<Verdict> {
     let client = cluster.client().await?;
+    let operator = cluster.operator(&client)?;
     let topic = create_topic(&client, &options.topic, account).await?;
 
     let (acknowledged, progress) = watch::channel(0);
     let feeding = feed(&client, &topic, Arc::clone(input), acknowledged);
-    let disturbing = disturb(cluster, &client, progress, input, account);
+    let disturbing = disturb(cluster, &operator, &options.topic, progress, input, account);
     let (feeding, loss) = tokio::try_join!(feeding, disturbing)?;
     report_feeding(input, &feeding, account);
     let pause = longest_pause(&feeding, &loss.led, loss.killed_at)
@@ -99,7 +100,7 @@ async fn run_phases(
         loss.node,
     ));
 
-    catch_up(&client, &options.topic, &loss, account).await?;
+    catch_up(&operator, &options.topic, &loss, account).await?;
     let comparison = replay(&client, &options.topic, input, &feeding).await?;
     account.line(format_args!(
         "replayed {} records, {}, from all partitions in {:.2} s: {}",
@@ -183,6 +184,7 @@ struct Loss {
 async fn disturb(
     cluster: &mut DemoCluster,
     client: &Client,
+    topic: &TopicName,
     mut progress: watch::Receiver<usize>,
     input: &Input,
     account: &Account,
@@ -194,15 +196,14 @@ async fn disturb(
         .await
         .context(stopped)?;
     let described = client.admin().describe_cluster().await?;
-    let (node, led) = busiest_node(&described).context("no partition has a leader")?;
+    let (node, led) = busiest_node(&described, topic).context("no partition has a leader")?;
     let acknowledged = *progress.borrow();
     let killed_at = Instant::now();
     cluster.kill(node).await?;
     account.line(format_args!(
-        "killed node {node} with SIGKILL at {} acknowledged records; it led {} of {} partitions",
+        "killed node {node} with SIGKILL at {} acknowledged records; it led {} of {PARTITION_COUNT} partitions",
         grouped(acknowledged),
         led.len(),
-        described.partitions.len(),
     ));
     let most = input.len() / 8 * 7;
     progress
@@ -224,10 +225,14 @@ async fn disturb(
     })
 }
 
-fn busiest_node(cluster: &ClusterDescription) -> Option<(NodeId, Vec<PartitionIndex>)> {
+fn busiest_node(
+    cluster: &ClusterDescription,
+    topic: &TopicName,
+) -> Option<(NodeId, Vec<PartitionIndex>)> {
     let led_by = |node: NodeId| -> Vec<PartitionIndex> {
         let led = cluster.partitions.iter();
-        led.filter(|partition| partition.leader.is_some_and(|leader| leader.node == node))
+        led.filter(|partition| partition.topic == *topic)
+            .filter(|partition| partition.leader.is_some_and(|leader| leader.node == node))
             .map(|partition| partition.index)
             .collect()
     };

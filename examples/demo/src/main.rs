@@ -42,6 +42,15 @@ struct Arguments {
     /// Shell command that starts the node again; {node} stands for its id
     #[arg(long, value_name = "COMMAND", requires = "bootstrap")]
     restart_command: Option<String>,
+    /// File with the certificate authorities of that cluster; implies TLS
+    #[arg(long, value_name = "FILE", requires = "bootstrap")]
+    ca_file: Option<PathBuf>,
+    /// File with the key that creates, writes and reads the topic
+    #[arg(long, value_name = "FILE", requires = "bootstrap")]
+    token_file: Option<PathBuf>,
+    /// File with the key that watches the nodes and moves leaders [default: --token-file]
+    #[arg(long, value_name = "FILE", requires = "bootstrap")]
+    operator_token_file: Option<PathBuf>,
 }
 
 impl From<Arguments> for DemoOptions {
@@ -51,6 +60,9 @@ impl From<Arguments> for DemoOptions {
             bootstrap: arguments.bootstrap,
             kill_command,
             restart_command,
+            ca_file: arguments.ca_file,
+            token_file: arguments.token_file,
+            operator_token_file: arguments.operator_token_file,
         });
         Self {
             record_count: arguments.records,
