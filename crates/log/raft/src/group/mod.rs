@@ -342,10 +342,10 @@ impl Group {
     }
 
     /// Handles the announcement of a transfer by the leader. Returns false if the group has stopped, or if this replica is
-    /// the successor and must not stand yet.
+    /// the successor of a leader whose log ends before its removal.
     pub(crate) async fn follow_transfer(&self, request: TransferLeaderRequest<TypeConfig>) -> bool {
         let is_successor = *request.to_node_id() == self.node.get();
-        if is_successor && self.exclusion.outdates(&self.effective_membership()) {
+        if is_successor && !self.exclusion.admits(request.last_log_id().copied()) {
             return false;
         }
         // Another replica stands only if the successor fails.
