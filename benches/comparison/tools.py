@@ -13,6 +13,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "flotil
 # As in kafka/pom.xml.
 KAFKA_VERSION = "4.4.0"
 BUILD_TIMEOUT_SECONDS = 1800
+LOG_LEVEL = "-Dorg.slf4j.simpleLogger.defaultLogLevel"
 
 
 @functools.cache
@@ -24,7 +25,7 @@ def java() -> list[str]:
         "mvn", "--quiet", "--batch-mode", "--file", pom, "dependency:copy-dependencies", f"-DoutputDirectory={jars}"))
     make(jars / "compiled", sources, lambda: build("javac", "-proc:none", "-classpath", f"{jars}/*", "-d", jars, *sources))
     return ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
-            "-XX:+ExplicitGCInvokesConcurrent", "-classpath", f"{jars}:{jars}/*"]
+            "-XX:+ExplicitGCInvokesConcurrent", f"{LOG_LEVEL}=off", "-classpath", f"{jars}:{jars}/*"]
 
 
 @functools.cache

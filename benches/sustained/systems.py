@@ -109,11 +109,14 @@ class Kafka(System):
         if key_file := self.deployment.team.key_file:
             key_file.write_text(secrets.token_hex(16))
             users = ["--add-scram", f"SCRAM-SHA-512=[name={TEAM},password={self.deployment.team.key()}]"]
-        for node in self.deployment.nodes:
-            file = write_properties(self.directory / f"node-{node.number}.properties", self.settings(node))
+        files = {node: write_properties(self.directory / f"node-{node.number}.properties", self.settings(node))
+                 for node in self.deployment.nodes}
+        for node, file in files.items():
             node.host.run([*short_java(), "kafka.tools.StorageTool", "format", "--cluster-id", KAFKA_CLUSTER_ID, "--config", file, *users])
+        # They start together, because a broker exits if it finds no quorum for a minute.
+        for node, file in files.items():
             # The heap is its only memory limit. A cgroup would also limit the page cache, on which Kafka relies.
-            self.brokers.append(node.host.start([*tools.java(), "kafka.Kafka", file], node.log))
+            self.brokers.append(node.host.start([*tools.java(), f"{tools.LOG_LEVEL}=warn", "kafka.Kafka", file], node.log))
         self.deployment.wait_until("Kafka has all its brokers", self.has_all_brokers, timeout=300, interval=2)
         if key_file:
             self.administer("AclCommand", "--add", "--allow-principal", f"User:{TEAM}", "--operation", "All", "--topic", f"{TEAM}.",
