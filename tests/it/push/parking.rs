@@ -1,13 +1,14 @@
-//! Work that has stopped two nodes is parked before it is given to a third.
+//! Work that has stopped two nodes is parked before it is given to a third. Work that panics starts again.
 
 use std::future::pending;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_client::{JobName, NodeId, TopicName};
 use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
 use flotilla_protocol::v1::jobs_client::JobsClient;
-use flotilla_worker::{Assignment, Configured, Supervisor, Work};
+use flotilla_worker::{Assignment, Configured, Supervisor, Tasks, Work};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -84,4 +85,45 @@ async fn work_is_parked_after_two_stops_until_it_changes() {
     let fourth = start_node(CancellationToken::new());
     assert_eq!(next().await, "runs");
     fourth.abort();
+}
+
+/// Reports its fencing token at each start. A task of the first start panics, and nothing waits for that task.
+struct PanicsOnce {
+    tokens: mpsc::Sender<u64>,
+    has_panicked: AtomicBool,
+}
+
+impl Work for PanicsOnce {
+    type Config = ();
+
+    async fn run(self: Arc<Self>, assignment: Assignment<()>) {
+        let token = assignment.ownership.token().get();
+        self.tokens.send(token).await.unwrap();
+        let mut tasks = Tasks::new();
+        let has_panicked = self.has_panicked.swap(true, Ordering::Relaxed);
+        tasks.spawn(async move { assert!(has_panicked, "on purpose") });
+        assignment.stop.cancelled().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn work_starts_again_after_the_panic_of_a_child_task() {
+    let cluster = start_cluster(1).await;
+    let job = JobName::parse("export").unwrap();
+    let (_configure, configured) = watch::channel(Arc::new(Configured::from([(job, ())])));
+    let (tokens, mut started) = mpsc::channel(1);
+    let work = Arc::new(PanicsOnce {
+        tokens,
+        has_panicked: AtomicBool::new(false),
+    });
+    let supervisor = Supervisor::new(work, cluster.client().await, NodeId::new(1), configured);
+    let stop = CancellationToken::new();
+    let supervising = tokio::spawn(supervisor.run(stop.clone()));
+
+    let first = timeout(TIMEOUT, started.recv()).await.unwrap().unwrap();
+    let second = timeout(TIMEOUT, started.recv()).await.unwrap().unwrap();
+
+    assert!(second > first, "{first}, {second}");
+    stop.cancel();
+    supervising.await.unwrap();
 }
