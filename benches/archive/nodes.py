@@ -3,13 +3,11 @@ import contextlib
 import http.client
 import json
 import re
-import shutil
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from benches.comparison import machine
 from benches.comparison.cluster import NODE_COUNT
 from benches.comparison.flotilla import Flotilla
 from benches.comparison.processes import RunError, run
@@ -20,13 +18,10 @@ from .seaweed import Store, seaweed
 
 class ArchivedCluster(Flotilla):
     def __init__(self, directory: Path, binary: Path, store: Store, *settings: str) -> None:
-        directory.mkdir()
-        super().__init__(directory, binary)
-        self.store = store
         # A client that creates a topic in an empty cluster would prevent the restore.
         settings = (f"archive.url={store.url}", f"archive.credentials={store.credentials}", "kafka.create_topics=off", *settings)
-        self.options = [word for setting in settings for word in ("--set", setting)]
-        self.commands = [[*command, *self.options] for command in self.commands]
+        super().__init__(directory, binary, settings=settings)
+        self.store = store
 
     def call(self, *arguments: object) -> Any:
         return json.loads(run(*self.command(*arguments)))
@@ -36,34 +31,25 @@ class ArchivedCluster(Flotilla):
 
     def start_spare(self) -> int:
         """Starts one more node, and returns its ID."""
-        first, node = self.commands[0], len(self.commands) + 1
-        client, peer, web, text, kafka = machine.free_addresses(5)
-        self.commands = [*self.commands, [
-            self.binary, "server", "--node-id", node, "--data-dir", self.directory / f"node-{node}",
-            "--join", first[first.index("--listen-peer") + 1], "--listen-client", client, "--listen-peer", peer, "--listen-http", web,
-            "--set", f"listen.text={text}", "--set", f"listen.kafka={kafka}", "--set", "listen.connect=off", *self.options,
-        ]]
-        self.http_addresses.append(web)
+        node = self.deployment.add_node()
         self.start()
-        return node
+        return node.number
 
     def lose_disks(self) -> float:
         """Kills all nodes at once, and deletes their data. Returns the time of the kill. The next start has only the initial nodes."""
-        self.pids()
-        for node in self.nodes.values():
-            node.kill()
         killed_at = time.time()
         self.kill()
-        for at in self.nodes:
-            shutil.rmtree(self.directory / f"node-{at + 1}")
-        self.nodes, self.commands, self.http_addresses = {}, self.commands[:NODE_COUNT], self.http_addresses[:NODE_COUNT]
+        for node in self.deployment.nodes:
+            node.wipe()
+        self.deployment.check()
+        del self.deployment.nodes[NODE_COUNT:]
         return killed_at
 
     def restore(self, store: Store, *options: object) -> None:
         run(*self.command("restore", "--from", store.url, "--credentials", store.credentials, *options))
 
     def archived_partitions(self, topic: str) -> list[dict[str, int]]:
-        return list(json.loads(get(self.http_addresses[0], f"/v1/archive?topic={topic}"))["partitions"])
+        return list(json.loads(get(self.deployment.nodes[0].address("http"), f"/v1/archive?topic={topic}"))["partitions"])
 
     def wait_until_archived(self, topic: str, count: int) -> None:
         self.wait_until(f"the archive has {count} records of {topic}", lambda: self.offset_sum(topic, "end_offset") == count, 0.5)
@@ -78,7 +64,7 @@ class ArchivedCluster(Flotilla):
 
     def metric(self, name: str) -> float:
         """The sum over all nodes and labels."""
-        pages = "".join(get(address, "/metrics") for address in self.http_addresses)
+        pages = "".join(get(node.address("http"), "/metrics") for node in self.deployment.nodes)
         if not (values := re.findall(rf"^{name}(?:{{.*}})? (\S+)$", pages, re.MULTILINE)):
             raise RunError(f"no node has the metric {name}")
         return sum(map(float, values))

@@ -13,6 +13,7 @@ from pathlib import Path
 from benches.archive.nodes import ArchivedCluster
 from benches.archive.seaweed import seaweed
 from benches.comparison.processes import RunError
+from tests.deployment import DeploymentError
 
 from .proxy import faulty_proxy
 from .rounds import FAULT_SETTINGS, SETTINGS, Options, Rounds
@@ -26,7 +27,7 @@ def main() -> int:
     print(f"seed {options.seed}", flush=True)
     try:
         run(options)
-    except (RunError, OSError) as error:
+    except (RunError, DeploymentError, OSError) as error:
         print(f"{error}\nFAILED with seed {options.seed}; histories and logs are in {options.out}")
         return 1
     shutil.rmtree(options.out)
@@ -41,23 +42,18 @@ def run(options: Options) -> None:
         reached, settings = (dataclasses.replace(store, address=proxy.address), SETTINGS + FAULT_SETTINGS) if proxy else (store, SETTINGS)
         cluster = ArchivedCluster(options.out / "nodes", options.binary, reached, *settings)
         # The disks and the logs stay after a failure.
-        stack.callback(cluster.kill)
+        stack.callback(cluster.deployment.close)
         cluster.start()
         rounds = Rounds(options, cluster, store)
         rounds.prepare()
         for number in range(1, options.rounds + 1):
-            if found := rounds.run(number) + panics(cluster):
+            if found := rounds.run(number) + cluster.deployment.failures():
                 raise RunError("\n".join([*found[:VIOLATIONS_SHOWN], f"violations in round {number}: {len(found)}"]))
     counts = {**rounds.counts, **(proxy.counts if proxy else {})}
     print("; ".join(f"{name}: {count:,}" for name, count in counts.items()))
     print(f"age of the oldest lost write: at most {max(rounds.ages):.1f} s, median {statistics.median(rounds.ages):.1f} s")
     if untested := [name for name, count in counts.items() if not count]:
         raise RunError(f"the run has tested too little: no {', no '.join(untested)}")
-
-
-def panics(cluster: ArchivedCluster) -> list[str]:
-    logs = "".join(cluster.log(at).read_text(errors="replace") for at in cluster.nodes)
-    return [f"panic: {line}" for line in logs.splitlines() if "panicked" in line]
 
 
 def parse_options() -> Options:

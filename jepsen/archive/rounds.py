@@ -103,10 +103,7 @@ class Rounds:
     def wait_for_disaster(self, number: int, chance: random.Random) -> None:
         if self.options.faults:
             time.sleep(chance.uniform(2, 4))
-            self.cluster.pids()
-            node = chance.choice(list(self.cluster.nodes.values()))
-            node.kill()
-            node.wait()
+            chance.choice(self.cluster.deployment.nodes).kill()
             time.sleep(chance.uniform(0, 1.5))
             self.cluster.start()
             time.sleep(chance.uniform(2, 5))

@@ -15,6 +15,7 @@ from pathlib import Path
 from benches.archive.nodes import ArchivedCluster
 from benches.archive.seaweed import Store, seaweed
 from benches.comparison.processes import RunError, run
+from tests.deployment import DeploymentError
 
 from . import checker
 from .history import PARTITIONS, PLAIN, TRANSACTIONAL, Contents, read_history
@@ -39,7 +40,7 @@ class Moves:
 
     def start(self, name: str, *settings: str) -> ArchivedCluster:
         cluster = ArchivedCluster(self.options.out / name, self.options.binary, self.store, *SETTINGS, *settings)
-        self.stack.callback(cluster.kill)
+        self.stack.callback(cluster.deployment.close)
         cluster.start()
         return cluster
 
@@ -68,7 +69,7 @@ class Moves:
                 run(*standby.command("standby", "promote"))
             run(*standby.command("produce", PROBE_TOPIC, "--file", self.options.out / "probe"))
             pause = time.time() - begun_at
-        self.primary.kill()
+        self.primary.deployment.close()
         # Each round would leave most of a gigabyte.
         for data in filter(Path.is_dir, self.primary.directory.iterdir()):
             shutil.rmtree(data)
@@ -94,7 +95,7 @@ class Moves:
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as handover:
             if chance:
                 time.sleep(chance.uniform(0, 0.8))
-                chance.choice(list(self.primary.nodes.values())).kill()
+                chance.choice(self.primary.deployment.nodes).kill()
             printed = handover.communicate()[0]
         if handover.returncode and not chance:
             raise RunError(f"the handover has failed: {printed}")
@@ -126,7 +127,7 @@ def main() -> int:
             for number in range(1, options.handovers + options.failovers + 1):
                 if found := moves.run(number, is_handover=number <= options.handovers):
                     raise RunError("\n".join(found[:20]))
-    except (RunError, OSError) as error:
+    except (RunError, DeploymentError, OSError) as error:
         print(f"{error}\nFAILED with seed {options.seed}; histories and logs are in {options.out}")
         return 1
     shutil.rmtree(options.out)
