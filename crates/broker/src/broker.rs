@@ -143,11 +143,6 @@ impl Broker {
         }
     }
 
-    /// Which credentials the node accepts. `None` if `auth.enabled` is off.
-    pub fn auth_config(&self) -> Option<&crate::AuthConfig> {
-        Some(&self.node.authenticator.as_ref()?.config)
-    }
-
     /// The time until a token expires. `None` if it does not, or if it is not valid.
     pub async fn time_left(&self, token: &str) -> Option<Duration> {
         self.node.authenticator.as_ref()?.time_left(token).await

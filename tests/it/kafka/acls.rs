@@ -1,7 +1,7 @@
 //! An ACL applies to the client that has its name in Kafka, and is listed and deleted as it was written.
 
 use flotilla_client::{AccessQuestion, Client, ClientConfig, ErrorCode, NewTopic};
-use flotilla_harness::cluster::{Certificates, Cluster, ClusterOptions};
+use flotilla_harness::cluster::{Certificates, Cluster};
 use flotilla_harness::http::{HttpRequest, ask};
 use flotilla_harness::issuer::Issuer;
 use flotilla_harness::phase::phase;
@@ -19,7 +19,6 @@ const DENY: i8 = 2;
 const ALLOW: i8 = 3;
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 const INVALID_REQUEST: i16 = 42;
-const SECURITY_DISABLED: i16 = 54;
 
 /// Creates an ACL for writes to `orders`.
 async fn create(connection: &mut Connection, user: &str, permission: i8) -> AclCreationResult {
@@ -143,12 +142,7 @@ async fn acl_applies_to_the_subject_of_a_token() {
     let ops = &mut plain(&cluster, &issuer.token("ops", "")).await.unwrap();
     let billing = &mut plain(&cluster, &issuer.token("billing", "")).await.unwrap();
 
-    add(ops, "User:billing", ALLOW).await;
-    assert_eq!(write(billing).await, 0);
-    assert_eq!(delete(ops, "User:billing").await, ["User:billing"]);
-
-    phase("an allowance for an existing key does not reach the token");
-    operator.admin().create_key("billing").await.unwrap();
+    phase("an allowance for a name that a key can have does not reach the token");
     add(ops, "User:billing", ALLOW).await;
     assert_eq!(write(billing).await, TOPIC_AUTHORIZATION_FAILED);
 
@@ -159,19 +153,13 @@ async fn acl_applies_to_the_subject_of_a_token() {
     assert_eq!(delete(ops, "User:billing").await, ["User:billing"; 2]);
     let rules = operator.admin().list_access_rules().await.unwrap();
     assert_eq!(rules, ["token:billing publish topic:orders"]);
-}
 
-#[tokio::test(flavor = "multi_thread")]
-async fn denial_is_refused_without_authentication() {
-    let options = ClusterOptions {
-        node_count: 1,
-        settings: [("listen.kafka", String::new())].into_iter().collect(),
-    };
-    let cluster = Cluster::start_with(options).await;
-    create_orders(&cluster.client().await).await;
-    let connection = &mut Connection::open(&cluster.nodes()[0].kafka_address()).await;
-    let refused = create(connection, "User:ANONYMOUS", DENY).await;
-    assert_eq!(refused.error_code, SECURITY_DISABLED);
+    phase("an allowance for any other name is for a token");
+    let token = issuer.token("ann@shop.example", "");
+    let ann = &mut plain(&cluster, &token).await.unwrap();
+    assert_eq!(write(ann).await, TOPIC_AUTHORIZATION_FAILED);
+    add(ops, "User:ann@shop.example", ALLOW).await;
+    assert_eq!(write(ann).await, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

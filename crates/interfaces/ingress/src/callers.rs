@@ -26,14 +26,6 @@ const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a request is tried after the node has found that it reaches no majority.
 const NO_MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whether callers must authenticate, and whether an issuer of tokens is trusted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AuthMode {
-    Off,
-    WithoutTokens,
-    WithTokens,
-}
-
 /// Authenticates callers.
 pub trait Authenticator: Send + Sync + 'static {
     /// The principal of these credentials, which can be empty. The error names the failed check and the reason.
@@ -48,10 +40,6 @@ pub trait Authenticator: Send + Sync + 'static {
     /// The time until a token expires. `None` if it does not, or if it is not valid.
     fn time_left<'a>(&'a self, _token: &'a str) -> BoxFuture<'a, Option<Duration>> {
         Box::pin(std::future::ready(None))
-    }
-
-    fn mode(&self) -> AuthMode {
-        AuthMode::WithoutTokens
     }
 
     /// Whether the caller may use the reserves of connections and memory.
@@ -176,10 +164,6 @@ impl Callers {
             principal = certificate.add_subject(principal);
         }
         self.caller(client, principal)
-    }
-
-    pub fn auth_mode(&self) -> AuthMode {
-        self.shared.authenticator.mode()
     }
 
     /// The client of the node itself, which has full access. `None` until [`Self::open`].

@@ -16,7 +16,7 @@ pub mod told_errors;
 
 pub use allowance::Allowance;
 pub use callers::{
-    AuthMode, AuthenticationError, Authenticator, BorrowedCredentials, CallerClient, Callers,
+    AuthenticationError, Authenticator, BorrowedCredentials, CallerClient, Callers,
     OwnedCredentials,
 };
 pub use connections::serve_connections;

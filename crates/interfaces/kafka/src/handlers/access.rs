@@ -3,16 +3,14 @@
 use std::collections::HashSet;
 
 use flotilla_client::Client;
-use flotilla_ingress::AuthMode;
 
+use super::Handled;
 use super::response_error::{ResponseError, write_error};
-use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
 use crate::limits::KAFKA_ACL_FILTERS_MAX;
 use crate::mapping::acl::Acl;
-use crate::mapping::acl_user::KnownUsers;
 
 pub(super) async fn describe(
     client: &Client,
@@ -32,20 +30,13 @@ pub(super) async fn describe(
 }
 
 pub(super) async fn create(
-    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
-    let acls = request.structures(read_acl)?;
-    let mode = call.session.auth_mode();
-    let known = known_users(client, mode).await;
     let mut errors = Vec::new();
-    for acl in acls {
-        errors.push(match &known {
-            Ok(known) => grant(client, &acl, mode, known).await.err(),
-            Err(error) => Some(error.clone()),
-        });
+    for acl in request.structures(read_acl)? {
+        errors.push(grant(client, &acl).await.err());
     }
     response.throttle_time();
     response.array(errors, |response, error| {
@@ -86,32 +77,10 @@ pub(super) async fn delete(
     Ok(())
 }
 
-async fn known_users(client: &Client, mode: AuthMode) -> Result<KnownUsers, ResponseError> {
-    if mode != AuthMode::WithTokens {
-        return Ok(KnownUsers::default());
-    }
-    let keys = client.admin().list_keys().await;
-    let keys = keys.map_err(ResponseError::of_cluster)?;
-    Ok(KnownUsers {
-        accepts_tokens: true,
-        keys: keys.into_iter().map(|key| key.name).collect(),
-    })
-}
-
-async fn grant(
-    client: &Client,
-    acl: &Acl,
-    mode: AuthMode,
-    known: &KnownUsers,
-) -> Result<(), ResponseError> {
+async fn grant(client: &Client, acl: &Acl) -> Result<(), ResponseError> {
     let rules = acl
-        .to_rules(known)
+        .to_rules()
         .map_err(|error| ResponseError::new(KafkaError::INVALID_REQUEST, error.to_string()))?;
-    if acl.is_denial() && mode == AuthMode::Off {
-        let message = "auth.enabled is off, so this ACL would deny nothing: turn it on first, or prepare the rule with \
-                       `flotilla acl deny`";
-        return Err(ResponseError::new(KafkaError::SECURITY_DISABLED, message));
-    }
     client
         .admin()
         .change_access_rules(rules, Vec::new())

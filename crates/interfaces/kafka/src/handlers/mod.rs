@@ -259,7 +259,7 @@ impl Call {
                 share::handle(self, client, request, response).boxed().await
             }
             Api::DescribeAcls => access::describe(client, request, response).await,
-            Api::CreateAcls => access::create(self, client, request, response).await,
+            Api::CreateAcls => access::create(client, request, response).await,
             Api::DeleteAcls => access::delete(client, request, response).await,
             Api::DescribeClientQuotas => quotas::describe(client, request, response).await,
             Api::AlterClientQuotas => quotas::alter(client, request, response).await,

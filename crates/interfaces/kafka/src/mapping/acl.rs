@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use flotilla_client::internal::group_names::{escape, stored_id, unescape};
 
-use super::acl_user::{KnownUsers, UserError, listed_user, principal_of, rule_principals};
+use super::acl_user::{UserError, listed_user, principal_of, rule_principals};
 
 /// In a filter: any value.
 const ANY: i8 = 1;
@@ -77,22 +77,18 @@ impl Acl {
             resource_type,
             name: Some(prefix.unwrap_or(&name).to_owned()),
             pattern_type: if prefix.is_some() { PREFIXED } else { LITERAL },
-            principal: Some(listed_user(principal, has_sibling)),
+            principal: Some(listed_user(principal, permission == DENY, has_sibling)),
             host: Some("*".to_owned()),
             operation: ACTIONS.iter().find(|(_, ours)| *ours == action)?.0,
             permission,
         })
     }
 
-    pub(crate) const fn is_denial(&self) -> bool {
-        self.permission == DENY
-    }
-
     /// The rules that together express this ACL.
-    pub(crate) fn to_rules(&self, known: &KnownUsers) -> Result<Vec<String>, AclError> {
+    pub(crate) fn to_rules(&self) -> Result<Vec<String>, AclError> {
         let rest = self.action_and_resource().map_err(AclError::Unsupported)?;
         let user = self.principal.as_deref().unwrap_or_default();
-        let principals = rule_principals(user, self.is_denial(), known)?;
+        let principals = rule_principals(user, self.permission == DENY)?;
         let rules = principals
             .iter()
             .map(|principal| format!("{principal} {rest}"));
@@ -133,8 +129,7 @@ impl Acl {
             TOPIC => Ok(format!("{action} topic:{pattern}")),
             GROUP => Ok(format!("{action} group:{pattern}")),
             TRANSACTIONAL_ID => Ok(format!("{action} transaction:{pattern}")),
-            CLUSTER if pattern == CLUSTER_NAME => Ok(format!("{action} cluster")),
-            CLUSTER => Err("the name of the cluster must be kafka-cluster"),
+            CLUSTER => Ok(format!("{action} cluster")),
             _ => Err("the resource must be a topic, a group, a transactional id or the cluster"),
         }
     }
@@ -166,7 +161,7 @@ mod tests {
     use super::*;
 
     fn acl_of(rule: &str) -> Acl {
-        Acl::from_rule(rule, &HashSet::new()).unwrap()
+        Acl::from_rule(rule, &HashSet::from([rule])).unwrap()
     }
 
     #[test]
@@ -181,31 +176,27 @@ mod tests {
             "anonymous describe cluster",
             "certificate:user=CN=billing,O=A%20B publish topic:orders",
         ] {
-            assert_eq!(
-                acl_of(rule).to_rules(&KnownUsers::default()).unwrap(),
-                [rule]
-            );
+            assert_eq!(acl_of(rule).to_rules().unwrap(), [rule]);
         }
     }
 
     #[test]
     fn no_rule_allows_more_than_its_acl() {
-        let changes: [fn(&mut Acl); 6] = [
+        let changes: [fn(&mut Acl); 5] = [
             |acl| acl.permission = ANY,
             |acl| acl.host = Some("192.0.2.1".to_owned()),
             |acl| acl.name = Some("ord*".to_owned()),
             |acl| (acl.name, acl.pattern_type) = (None, PREFIXED),
             |acl| acl.operation = 11,
-            |acl| acl.resource_type = CLUSTER,
         ];
         for change in changes {
             let mut acl = acl_of("key:billing consume topic:orders");
             change(&mut acl);
-            assert!(acl.to_rules(&KnownUsers::default()).is_err(), "{acl:?}");
+            assert!(acl.to_rules().is_err(), "{acl:?}");
         }
         let mut acl = acl_of("key:billing consume topic:*");
         acl.pattern_type = PREFIXED;
-        let refusal = acl.to_rules(&KnownUsers::default()).unwrap_err();
+        let refusal = acl.to_rules().unwrap_err();
         assert!(refusal.to_string().contains("the literal name *"));
     }
 

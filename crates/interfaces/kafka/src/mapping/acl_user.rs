@@ -2,22 +2,12 @@
 //!
 //! In Kafka, one name covers all methods of authentication. A rule covers one, so an ACL can become several rules.
 
-use std::collections::BTreeSet;
-
 use flotilla_types::limits::PRINCIPAL_NAME_BYTES_MAX;
 use flotilla_types::{KeyName, Principal, PrincipalKind, kafka_user};
 
 const USER_PREFIX: &str = "User:";
 /// After `User:`, these begin a principal as rules write it.
 const RULE_PREFIXES: [&str; 4] = ["key:", "token:", "certificate:", "scope:"];
-
-/// The callers that a name can refer to.
-#[derive(Debug, Default)]
-pub(crate) struct KnownUsers {
-    pub(crate) accepts_tokens: bool,
-    /// The names of API keys and users. Only needed if tokens are accepted.
-    pub(crate) keys: BTreeSet<String>,
-}
 
 /// Why the principal of an ACL cannot be honoured.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,22 +30,14 @@ pub(crate) enum UserError {
     )]
     SpaceInCommonName,
     #[error(
-        "only a token can have this name, and auth.issuers is not set: the name of a key or a user consists of \
-         A-Z a-z 0-9 . _ -, and a certificate is User:CN=NAME,... or User:certificate:NAME"
-    )]
-    NoIssuer,
-    #[error(
         "no key or certificate has this name: write only the name after User:, without its kind"
     )]
     NeedlessKind,
 }
 
-/// A denial covers everybody who may be meant. An allowance for an existing key or user is for that one alone.
-pub(super) fn rule_principals(
-    user: &str,
-    is_denial: bool,
-    known: &KnownUsers,
-) -> Result<Vec<String>, UserError> {
+/// A denial covers everybody who may be meant. An allowance is for one method, which the form of the name selects. Otherwise an
+/// issuer of tokens could give the rights of a key to anybody.
+pub(super) fn rule_principals(user: &str, is_denial: bool) -> Result<Vec<String>, UserError> {
     let name = user.strip_prefix(USER_PREFIX).unwrap_or_default();
     if name.is_empty() {
         return Err(UserError::NotAUser);
@@ -69,30 +51,36 @@ pub(super) fn rule_principals(
         check_distinguished_name(name, is_denial)?;
     }
     let mut principals = Vec::new();
-    if KeyName::parse(name).is_ok() {
+    let is_key = KeyName::parse(name).is_ok();
+    if is_key {
         principals.push(format!("key:{name}"));
     }
     if is_denial || is_certificate {
         principals.push(by_user(PrincipalKind::Certificate, name)?);
     }
-    if is_denial || (known.accepts_tokens && !known.keys.contains(name)) {
+    if is_denial || !(is_key || is_certificate) {
         principals.push(by_user(PrincipalKind::Token, name)?);
-    }
-    if principals.is_empty() {
-        return Err(UserError::NoIssuer);
     }
     Ok(principals)
 }
 
 /// The principal of the ACL to which a rule belongs. `has_sibling` says whether another principal has the same rule.
-pub(super) fn listed_user(principal: &str, has_sibling: impl Fn(&str) -> bool) -> String {
-    // Without its rule for the key, the ACL would be listed although it does not apply to that key.
-    let is_complete =
-        |name: &str| KeyName::parse(name).is_err() || has_sibling(&format!("key:{name}"));
-    match kafka_user_in(principal) {
-        Some(name) if is_plain_name(&name) && is_complete(&name) => format!("{USER_PREFIX}{name}"),
-        _ => user_of(principal),
+pub(super) fn listed_user(
+    principal: &str,
+    is_denial: bool,
+    has_sibling: impl Fn(&str) -> bool,
+) -> String {
+    if let Some(name) = kafka_user_in(principal) {
+        let user = format!("{USER_PREFIX}{name}");
+        // An ACL is listed only if all its rules exist. Otherwise it would seem to apply to more callers than it does.
+        if let Ok(principals) = rule_principals(&user, is_denial)
+            && principals.iter().any(|other| other == principal)
+            && principals.iter().all(|other| has_sibling(other))
+        {
+            return user;
+        }
     }
+    user_of(principal)
 }
 
 /// The one principal that stands for a user, as in quotas: `User:NAME` is an API key. Others are written as in rules, after
@@ -131,7 +119,7 @@ fn check_rule_principal(principal: &str) -> Result<(), UserError> {
         Some(("certificate", name)) => kafka_user::resembles_distinguished_name(name),
         _ => false,
     };
-    if is_impossible || kafka_user_in(principal).is_some() {
+    if is_impossible {
         return Err(UserError::NeedlessKind);
     }
     Ok(())
@@ -162,33 +150,22 @@ fn by_user(kind: PrincipalKind, name: &str) -> Result<String, UserError> {
 mod tests {
     use super::*;
 
-    fn with_tokens() -> KnownUsers {
-        KnownUsers {
-            accepts_tokens: true,
-            keys: BTreeSet::from(["shop".to_owned()]),
-        }
-    }
-
     #[test]
     fn denial_covers_every_method() {
-        let principals = rule_principals("User:shop", true, &KnownUsers::default()).unwrap();
+        let principals = rule_principals("User:shop", true).unwrap();
         let expected = ["key:shop", "certificate:user=shop", "token:user=shop"];
         assert_eq!(principals, expected);
     }
 
     #[test]
-    fn allowance_reaches_a_token_only_if_no_key_has_the_name() {
-        let allowed = |user, known| rule_principals(user, false, &known).unwrap();
-        assert_eq!(allowed("User:shop", with_tokens()), ["key:shop"]);
-        assert_eq!(allowed("User:pay", KnownUsers::default()), ["key:pay"]);
-        assert_eq!(
-            allowed("User:pay", with_tokens()),
-            ["key:pay", "token:user=pay"]
-        );
-        assert_eq!(
-            allowed("User:CN=pay,O=A B", KnownUsers::default()),
-            ["certificate:user=CN=pay,O=A%20B"]
-        );
+    fn allowance_is_for_the_method_that_its_name_suggests() {
+        for (user, principal) in [
+            ("User:shop", "key:shop"),
+            ("User:ann@shop.example", "token:user=ann@shop.example"),
+            ("User:CN=pay,O=A B", "certificate:user=CN=pay,O=A%20B"),
+        ] {
+            assert_eq!(rule_principals(user, false).unwrap(), [principal]);
+        }
     }
 
     #[test]
@@ -204,8 +181,8 @@ mod tests {
             "User:CN=*.shop,O=100% Shop",
         ] {
             for is_denial in [false, true] {
-                for principal in rule_principals(user, is_denial, &with_tokens()).unwrap() {
-                    assert_eq!(listed_user(&principal, |_| true), user);
+                for principal in rule_principals(user, is_denial).unwrap() {
+                    assert_eq!(listed_user(&principal, is_denial, |_| true), user);
                 }
             }
         }
@@ -213,8 +190,11 @@ mod tests {
 
     #[test]
     fn remainder_of_an_acl_is_not_listed_as_the_whole() {
-        let listed = listed_user("token:user=pay", |_| false);
-        assert_eq!(listed, "User:token:user=pay");
+        for (principal, is_denial) in [("token:user=pay", false), ("token:user=ann@shop", true)] {
+            let listed = listed_user(principal, is_denial, |other| other == principal);
+            assert_eq!(listed, format!("User:{principal}"));
+            assert_eq!(rule_principals(&listed, is_denial).unwrap(), [principal]);
+        }
     }
 
     #[test]
@@ -225,12 +205,11 @@ mod tests {
             ("User:", UserError::NotAUser),
             ("User:CN=pay, O=Shop", UserError::Notation),
             ("User:CN=Pay Service", UserError::SpaceInCommonName),
-            ("User:ann@shop.example", UserError::NoIssuer),
             ("User:key:CN=pay", UserError::NeedlessKind),
             ("User:certificate:CN=pay", UserError::NeedlessKind),
             (long.as_str(), UserError::TooLong),
         ] {
-            let refused = rule_principals(user, false, &KnownUsers::default());
+            let refused = rule_principals(user, false);
             assert_eq!(refused, Err(error), "{user}");
         }
     }

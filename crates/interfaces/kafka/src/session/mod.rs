@@ -19,7 +19,7 @@ use std::time::Duration;
 use flotilla_client::internal::kafka_transactions::{CheckSupportRequest, KafkaTransactions};
 use flotilla_client::{ApiError, Client, ClientError, ErrorCode, Principal};
 use flotilla_ingress::{
-    Allowance, AuthMode, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
+    Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
 };
 use flotilla_local::LocalBroker;
 use flotilla_net::RemoteCertificate;
@@ -93,10 +93,6 @@ impl Credentials {
 }
 
 impl Session {
-    pub(crate) fn auth_mode(&self) -> AuthMode {
-        self.callers.auth_mode()
-    }
-
     /// Whether it is time to tell the client again that this node is not the leader.
     pub(crate) fn take_redirect(&self) -> bool {
         let mut redirected_at = self.redirected_at.lock();

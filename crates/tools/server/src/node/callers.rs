@@ -8,7 +8,7 @@ use flotilla_client::{
     ApiError, CallerCredentials, Client, ClientConfig, ClientError, ErrorCode, NodeChannel,
     Principal, Routing,
 };
-use flotilla_ingress::{Account, AuthMode, Authenticator};
+use flotilla_ingress::{Account, Authenticator};
 use flotilla_net::Role;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -57,14 +57,6 @@ impl Authenticator for BrokerAuthenticator {
 
     fn time_left<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Option<Duration>> {
         async move { self.broker.get()?.time_left(token).await }.boxed()
-    }
-
-    fn mode(&self) -> AuthMode {
-        match self.broker.get().and_then(Broker::auth_config) {
-            None => AuthMode::Off,
-            Some(config) if config.issuers.is_empty() => AuthMode::WithoutTokens,
-            Some(_) => AuthMode::WithTokens,
-        }
     }
 
     fn role_of(&self, caller: &Principal) -> Role {
