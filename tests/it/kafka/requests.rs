@@ -303,5 +303,4 @@ fn every_request_of_the_library_is_understood() {
         Ok(())
     });
     checked.unwrap();
-    assert!(!cluster.nodes()[0].log().contains("panicked"));
 }

@@ -174,10 +174,6 @@ async fn upgrade(order: [u64; 3]) {
     })
     .await;
     worker.stop().await;
-    for id in 1..=3 {
-        let log = cluster.node(NodeId::new(id)).log();
-        assert!(!log.contains("panicked"), "node {id}");
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,12 +9,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Resource, Rlimit, geteuid, prlimit};
+use flotilla_harness::cluster::launcher::log;
+use flotilla_harness::cluster::{next_port, next_ports};
+use rustix::process::geteuid;
 use tempfile::TempDir;
 
 /// Longer than anything here takes on a busy machine.
@@ -39,22 +40,16 @@ fn outcome(directory: &Path, arguments: &[&str]) -> (Option<i32>, String, String
         stderr,
     } = flotilla(directory, arguments).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    (status.code(), text(stdout), text(stderr))
+    let errors: String = text(stderr);
+    log::assert_no_panic("the command", &errors);
+    (status.code(), text(stdout), errors)
 }
 
-/// Ports that were free a moment ago, as flags.
+/// Ports that no other test uses, as flags.
 fn free_ports() -> Vec<String> {
-    let taken: Vec<_> = (0..4)
-        .map(|_| TcpListener::bind("127.0.0.1:0").unwrap())
-        .collect();
-    let ports = taken
-        .iter()
-        .map(|listener| listener.local_addr().unwrap().port());
     let keys = ["listen.client", "listen.peer", "listen.http", "listen.text"];
-    keys.iter()
-        .zip(ports)
-        .map(|(key, port)| format!("--set={key}={port}"))
-        .collect()
+    let flags = keys.map(|key| format!("--set={key}={}", next_port()));
+    flags.into()
 }
 
 /// A process whose stdin we hold and whose first line on stdout we wait for.
@@ -70,6 +65,7 @@ impl Supervised {
     }
 
     /// A node that sees an error where it would write too much to a file, instead of a signal.
+    #[cfg(target_os = "linux")]
     fn node_with_errors_for_large_files(directory: &Path, ports: &[String]) -> Self {
         let mut command = Command::new("sh");
         let script = "trap '' XFSZ; exec \"$0\" \"$@\"";
@@ -133,6 +129,7 @@ impl Drop for Supervised {
         // It has ended, unless a test has failed.
         let _ = self.process.kill();
         let _ = self.process.wait();
+        log::assert_no_panic("the process", &self.errors());
     }
 }
 
@@ -377,8 +374,11 @@ fn data_directory_of_another_user_is_refused_with_a_remedy() {
     assert!(errors.contains(&expected), "{errors}");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_node_whose_journal_cannot_be_written_ends_with_70() {
+    use rustix::process::{Pid, Resource, Rlimit, prlimit};
+
     let directory = TempDir::new().unwrap();
     let ports = free_ports();
     let mut node = Supervised::node_with_errors_for_large_files(directory.path(), &ports);
@@ -428,14 +428,7 @@ fn a_node_whose_journal_cannot_be_written_ends_with_70() {
 
 /// A base port for a cluster of three whose ports are all free.
 fn free_base_port() -> String {
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    // Tests that run at the same time must not find the same ports.
-    static CALLS: AtomicU16 = AtomicU16::new(0);
-    let call = CALLS.fetch_add(1, Ordering::Relaxed);
-    let start = 20_000 + u16::try_from(std::process::id() % 20_000).unwrap() + 400 * call;
-    let mut bases = (start..60_000).step_by(40);
-    let base = bases.find(|base| (0..24).all(|offset| is_free(base + offset)));
-    base.unwrap().to_string()
+    next_ports(30).to_string()
 }
 
 #[test]
@@ -466,7 +459,13 @@ fn dev_cluster_survives_a_node_failure_and_cleans_up() {
     until("the loss is reported", || {
         cluster.errors().contains("node-2 ended").then_some(())
     });
-    assert!(get(http[0], "/readyz").unwrap().starts_with("HTTP/1.1 200"));
+    // They are not ready during an election, if that node led the metadata.
+    for survivor in [http[0], http[2]] {
+        until("a survivor is ready", || {
+            let response = get(survivor, "/readyz").unwrap();
+            response.starts_with("HTTP/1.1 200").then_some(())
+        });
+    }
     assert!(get(http[1], "/readyz").is_err());
 
     // A second cluster leaves the first one's files alone.

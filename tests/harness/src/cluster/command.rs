@@ -7,7 +7,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::launcher::{flotilla_binary, setting_variables};
+use super::launcher::{flotilla_binary, log, setting_variables};
 
 /// Timeout of a command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ pub struct CommandOutcome {
 ///
 /// # Panics
 ///
-/// If the command does not end within a minute, or if its output is not UTF-8.
+/// If the command does not end within a minute, if it panics, or if its output is not UTF-8.
 pub async fn flotilla(arguments: &[&str], input: &str) -> CommandOutcome {
     let mut command = Command::new(flotilla_binary());
     command
@@ -48,9 +48,11 @@ pub async fn flotilla(arguments: &[&str], input: &str) -> CommandOutcome {
         .unwrap_or_else(|_| panic!("{arguments:?} hangs"))
         .expect("the command was started here");
     let text = |bytes| String::from_utf8(bytes).expect("the command prints text");
-    CommandOutcome {
+    let outcome = CommandOutcome {
         code: output.status.code(),
         stdout: text(output.stdout),
         stderr: text(output.stderr),
-    }
+    };
+    log::assert_no_panic(&format!("{arguments:?}"), &outcome.stderr);
+    outcome
 }

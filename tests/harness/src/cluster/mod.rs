@@ -1,8 +1,8 @@
 //! A cluster of real processes on loopback. Nodes can be started, killed, stopped and restarted.
 //!
 //! Each node has its own directory with its configuration, data and log. When the cluster is dropped, the processes
-//! are killed and the directories are deleted. If the test fails, the last lines of the logs are printed, and the
-//! directories are kept.
+//! are killed and the directories are deleted. A panic in the log of a node then fails the test. If the test fails, the
+//! last lines of the logs are printed, and the directories are kept.
 
 mod certificates;
 mod command;
@@ -20,10 +20,10 @@ use tempfile::TempDir;
 
 pub use certificates::Certificates;
 pub use command::{CommandOutcome, flotilla};
-use launcher::NodeOrigin;
 pub use launcher::flotilla_binary;
+use launcher::{NodeOrigin, log};
 pub use node::Node;
-pub use ports::next_port;
+pub use ports::{next_port, next_ports};
 
 use crate::condition::until;
 
@@ -271,7 +271,8 @@ impl Drop for Cluster {
         for node in &mut self.nodes {
             node.kill();
         }
-        if thread::panicking() {
+        let logs: String = self.nodes.iter().map(Node::log).collect();
+        if thread::panicking() || !log::panics(&logs).is_empty() {
             for node in &self.nodes {
                 eprintln!(
                     "--- the end of the log of node {}\n{}",
@@ -286,5 +287,6 @@ impl Drop for Cluster {
                 );
             }
         }
+        log::assert_no_panic("a node", &logs);
     }
 }

@@ -7,6 +7,8 @@
 //! | a worker | its supervisor starts the work again |
 //! | a request or a connection | only that one fails |
 
+use std::fs::File;
+use std::io::Write;
 use std::panic::{self, PanicHookInfo};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,6 +18,10 @@ use flotilla_types::invariant;
 
 use super::log_queue::LogQueue;
 use crate::exit::ServerExit;
+
+/// Names a file to which a build with debug assertions appends its panics. A test that does not read the logs of its nodes
+/// learns of them that way.
+const PANIC_FILE_VARIABLE: &str = "TEST_PANIC_FILE";
 
 static PANICS: AtomicU64 = AtomicU64::new(0);
 
@@ -37,12 +43,25 @@ pub(super) fn install_hook(log: Arc<LogQueue>) {
             thread = std::thread::current().name(),
             "a thread panicked at {place}: this is a defect{effect}"
         );
+        if cfg!(debug_assertions) {
+            append_to_panic_file(&format!("{place}: {reason}\n"));
+        }
         log.finish();
         if is_fatal {
             // Unwinding would release the locks of a state that is half changed, and another thread could save it.
             std::process::exit(i32::from(ServerExit::Failed.code()));
         }
     }));
+}
+
+fn append_to_panic_file(line: &str) {
+    let Some(path) = std::env::var_os(PANIC_FILE_VARIABLE) else {
+        return;
+    };
+    let file = File::options().create(true).append(true).open(&path);
+    if let Err(error) = file.and_then(|mut file| file.write_all(line.as_bytes())) {
+        tracing::error!(%error, ?path, "cannot write the panic to its file");
+    }
 }
 
 fn message_of<'a>(panic: &'a PanicHookInfo<'_>) -> &'a str {
@@ -97,9 +116,11 @@ mod tests {
             ("invariant", 70),
             ("essential in json", 70),
         ] {
+            let panic_file = tempfile::NamedTempFile::new().unwrap();
             let output = Command::new(std::env::current_exe().unwrap())
                 .args(["--exact", &test_name])
                 .env(CASE_VARIABLE, case)
+                .env(PANIC_FILE_VARIABLE, panic_file.path())
                 .output()
                 .unwrap();
             let log = String::from_utf8(output.stderr).unwrap();
@@ -111,6 +132,8 @@ mod tests {
                 line.is_some_and(|line| line.contains("on purpose")),
                 "{case}: {log}"
             );
+            let appended = std::fs::read_to_string(panic_file.path()).unwrap();
+            assert_eq!(appended.contains("on purpose"), cfg!(debug_assertions));
         }
     }
 }

@@ -21,6 +21,21 @@ pub fn panics(log: &str) -> Vec<String> {
     panics
 }
 
+/// Fails the current test if the log has a panic. A test that is already failing only prints it.
+#[track_caller]
+pub fn assert_no_panic(program: &str, log: &str) {
+    let panics = panics(log);
+    if panics.is_empty() {
+        return;
+    }
+    let message = format!("{program} has panicked:\n{}", panics.join("\n"));
+    if std::thread::panicking() {
+        eprintln!("{message}");
+    } else {
+        panic!("{message}");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -31,6 +46,13 @@ mod tests {
         let found = ["thread 'main' panicked at src/a.rs:1:2: no way out"];
         assert_eq!(panics(log), found);
         assert!(panics("fine\n").is_empty());
+    }
+
+    #[test]
+    #[should_panic(expected = "node 2 has panicked")]
+    fn a_panic_in_the_log_fails_the_test() {
+        assert_no_panic("node 1", "fine\n");
+        assert_no_panic("node 2", "thread 'main' panicked at src/a.rs:1:2:\n");
     }
 
     #[test]

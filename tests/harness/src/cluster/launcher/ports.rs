@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::cluster::ports::next_address;
+use crate::cluster::ports::next_addresses;
 
 /// The addresses that a node listens on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,12 +20,12 @@ impl Ports {
     /// Chooses free ports of this address.
     pub fn find(address: IpAddr) -> io::Result<Self> {
         Ok(Self {
-            client: next_address(address)?,
-            peer: next_address(address)?,
-            http: next_address(address)?,
-            text: next_address(address)?,
-            kafka: next_address(address)?,
-            registry: next_address(address)?,
+            client: next_addresses(address, 1)?,
+            peer: next_addresses(address, 1)?,
+            http: next_addresses(address, 1)?,
+            text: next_addresses(address, 1)?,
+            kafka: next_addresses(address, 1)?,
+            registry: next_addresses(address, 1)?,
         })
     }
 }
