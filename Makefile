@@ -1,7 +1,7 @@
-# All development tasks. `make` lists them.
+# All development tasks. `make` lists the main ones, and `make targets` all.
 #
-# Tests and daily work use the profile dev, `make build` uses release, and packages and published figures use dist. The build
-# cache is outside of the clone, and all clones share it. RocksDB is compiled once per machine, see .ci/rocksdb.
+# Tests and daily work use the profile dev, `make build` uses release, and packages and published figures use dist. make and plain
+# cargo share one build, in target/. Tools and RocksDB are installed once per machine, outside of the clone: see .ci/rocksdb.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -9,8 +9,8 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 
 CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/flotilla
-export CARGO_TARGET_DIR ?= $(CACHE)/target
-export CCACHE_DIR ?= $(CACHE)/ccache
+# make cannot handle paths with spaces.
+export CARGO_TARGET_DIR ?= $(if $(word 2,$(CURDIR)),$(CACHE)/target-$(firstword $(shell pwd | cksum)),$(CURDIR)/target)
 ifneq ($(word 2,$(CACHE))$(word 2,$(CARGO_TARGET_DIR)),)
 $(error the path of the build cache has a space: set XDG_CACHE_HOME and CARGO_TARGET_DIR to paths without one)
 endif
@@ -21,32 +21,27 @@ BUILD_PROFILE ?= release
 OPTIMISED := $(CARGO_TARGET_DIR)/$(BUILD_PROFILE)
 BINARY := $(DEV)/flotilla
 
-# Debian packages for the build, in addition to Rust: a C++ compiler, and libclang to parse the header of RocksDB.
-PACKAGES := build-essential ccache libclang-dev
+# Debian packages for the build, in addition to Rust: a C++ compiler, libclang to parse the header of RocksDB, and Python for the tests.
+PACKAGES := build-essential ccache libclang-dev python3
 
-# Evaluated when a recipe starts, because `deps` may have just installed the compiler and ccache. All calls of cargo
-# need the same values. Otherwise cargo would compile crates that depend on C libraries again.
-ifeq ($(shell uname -s),Linux)
-ROCKSDB = ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR=$(shell .ci/rocksdb path)
-endif
-ifeq ($(origin CC) $(origin CXX),default default)
-CCACHE = $(if $(shell command -v ccache),CC="ccache gcc" CXX="ccache g++")
-endif
-WITH_LIBRARIES = env $(CCACHE) $(ROCKSDB)
-CARGO = $(WITH_LIBRARIES) cargo
+# Through PATH, because cargo would compile the crates with C code again if CC differed from that of a plain `cargo build`.
+export PATH := /usr/lib/ccache:$(PATH)
+export CCACHE_DIR ?= $(CACHE)/ccache
 
-# Always for the whole workspace. Cargo selects the features of dependencies according to the packages that it builds,
-# and another selection would compile most crates of the workspace again. Tests leave out the packages in benches/ and jepsen/
-# unless WITH_TOOLS is set, so these must not enable features that no other package has.
-BUILD = $(CARGO) build --locked --workspace
-TOOLS := flotilla-benches flotilla-chaos flotilla-chaos-cluster flotilla-chaos-page flotilla-checker flotilla-proxy
-TEST = $(CARGO) test --locked --workspace $(if $(WITH_TOOLS),,$(addprefix --exclude=,$(TOOLS)))
-INTEGRATION = .ci/some-tests $(TEST) --test integration --
+# Always for the default members, or for the whole workspace. Cargo selects the features of dependencies according to the packages
+# that it builds, and another selection would compile most crates again. tests/tiers/features_test.py checks that these two agree.
+BUILD = cargo build --locked --workspace
+TESTED = $(if $(WITH_TOOLS),--workspace)
+# Tests use this binary, unless a recipe names another one.
+NEXTEST = FLOTILLA_BIN=$${FLOTILLA_BIN:-$(BINARY)} .ci/nextest
+LONG_TESTS = $(NEXTEST) long $(TESTED)
+INTEGRATION = $(LONG_TESTS) --test integration --
+TIERS = python3 -B -m tests.tiers
 # One package at a time, so that the binary gets no feature that only tests or benchmarks need.
-BUILD_OPTIMISED = $(CARGO) build --locked --profile $(BUILD_PROFILE) --package
+BUILD_OPTIMISED = cargo build --locked --profile $(BUILD_PROFILE) --package
 
-# Images and long runs with faults use the optimised binary. .ci/run sets NODE_PROFILE=dev, because that build takes longer
-# than all its stages.
+# Images and long runs with faults use the optimised binary. `make check` and .ci/run set NODE_PROFILE=dev, because that build takes
+# longer than all their stages.
 ifeq ($(NODE_PROFILE),dev)
 NODE_TARGET := dev
 NODE_DIRECTORY := $(DEV)
@@ -66,21 +61,25 @@ CHAOS_OUT := $(CACHE)/chaos
 AVRO_CLASSES := $(CACHE)/avro
 CONNECT_CLASSES := $(CACHE)/transformations
 
-CARGO_DENY_VERSION := 0.20.2
-CARGO_DENY_ROOT := $(CACHE)/tools/cargo-deny-$(CARGO_DENY_VERSION)
-CARGO_DENY := $(CARGO_DENY_ROOT)/bin/cargo-deny
-
+MAIN_TARGETS := demo dev build image fix check test test-one verify nightly reference chaos sim bench clean
 .PHONY: help
 help:
-	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-22s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@for target in $(MAIN_TARGETS); do \
+		awk -F ':.*## ' -v target=$$target '$$1 == target { printf "  make %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST); \
+	done
+	@printf '\n`make targets` lists all others.\n'
+
+.PHONY: targets
+targets:
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-26s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 ##@ Build
 
 .PHONY: deps
 deps: ## Install missing Debian packages, and compile RocksDB if necessary
 	@.ci/deps $(PACKAGES)
-	@.ci/claim
 	@.ci/rocksdb build
+	@.ci/rocksdb configure
 
 .PHONY: build
 build: deps ## Build the optimised binary `flotilla`, and print its path
@@ -144,6 +143,12 @@ demo: deps ## Write to a cluster of three nodes, kill one during the run, and co
 	@.ci/timed "build" $(BUILD) --bin flotilla --bin demo
 	@$(DEV)/demo $(DEMO_ARGS)
 
+.PHONY: demo-reference
+demo-reference: deps $(NODE_TARGET) ## The same on the reference deployment: three zones, TLS, a team's key and a memory limit (needs root)
+	@.ci/deps iproute2
+	@.ci/timed "build" $(BUILD) --bin flotilla --bin demo
+	@examples/demo/reference $(NODE_DIRECTORY)/flotilla $(DEV)/demo $(DEMO_ARGS)
+
 .PHONY: docker-demo
 docker-demo: image ## Test a container without settings, then run the demo with three containers
 	@.ci/with-docker sh -c 'cluster/test-image && cluster/test-health-check'
@@ -157,7 +162,7 @@ docker-capture: image dev ## Run the example of change capture in cluster/cdc wi
 .PHONY: example-orders
 example-orders: dev ## Run and test the order system of the manual in Python, TypeScript, Go and Java (LANGUAGES=, FLOTILLA_PORT=; needs Go 1.26)
 	@.ci/languages openssl
-	@FLOTILLA_BIN=$(BINARY) python3 -B examples/orders/run.py $(LANGUAGES)
+	@FLOTILLA_BIN=$(BINARY) python3 -B -m examples.orders.run $(LANGUAGES)
 
 .PHONY: example-testcontainers
 example-testcontainers: image ## Run the Testcontainers recipe of the manual with the image (needs Python)
@@ -198,13 +203,21 @@ example-services: dev ## Run two services that exchange a message, and kill one 
 
 ##@ Checks
 
+.PHONY: check
+check: deps ## Check the working tree quickly: format, linters, and the tests that your changes affect (BASE=)
+	@NODE_PROFILE=dev $(TIERS) check $(if $(BASE),--base $(BASE))
+
 .PHONY: verify
-verify: ## Run all checks that a change must pass
+verify: ## Run all checks that a change must pass, on the committed files
 	@.ci/run
+
+.PHONY: nightly
+nightly: deps ## Run the long tests, in parts of at most 40 minutes (PARTS="browsers upgrades"; needs root)
+	@$(TIERS) nightly $(PARTS)
 
 .PHONY: fix
 fix: deps ## Format all files, and apply the automatic fixes of clippy
-	@$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+	@cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	@cargo fmt --all
 	@cargo fmt --manifest-path tests/sim/Cargo.toml
 
@@ -213,56 +226,69 @@ format: ## Check the formatting of all files
 	@cargo fmt --all --check
 	@cargo fmt --manifest-path tests/sim/Cargo.toml --check
 
-# tests/contracts/rust/check.py repeats the first command, and uses its results.
 .PHONY: lint
-lint: deps ## Run clippy with warnings as errors
-	@$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
-	@$(CARGO) clippy --release --locked --manifest-path tests/sim/Cargo.toml --all-targets -- -D warnings
+lint: lint-workspace lint-sim ## Run clippy with warnings as errors
+
+# tests/contracts/rust/check.py repeats this command, and uses its results.
+.PHONY: lint-workspace
+lint-workspace: deps
+	@cargo clippy --locked --workspace --all-targets -- -D warnings
+
+.PHONY: lint-sim
+lint-sim: deps
+	@cargo clippy --release --locked --manifest-path tests/sim/Cargo.toml --all-targets -- -D warnings
 
 .PHONY: lint-scripts
-lint-scripts: ## Run the linters for Go, Python, shell, TypeScript and JavaScript
-	@.ci/lint-scripts
+lint-scripts: ## Run the linters for Go, Python, shell, TypeScript, JavaScript and GitHub's workflows (FILES=)
+	@.ci/lint-scripts $(FILES)
 
 .PHONY: docs
 docs: deps ## Build the API documentation with warnings as errors
-	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
+	@RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps
 
 .PHONY: deny
-deny: $(CARGO_DENY) ## Check the licences and sources of all dependencies, and find banned crates
-	@.ci/deny $(CARGO_DENY)
+deny: ## Check the licences and sources of all dependencies, and find banned crates
+	@.ci/deny
 
 .PHONY: advisories
-advisories: $(CARGO_DENY) ## Check all dependencies against the current RustSec advisories
-	@$(CARGO_DENY) --locked check advisories
+advisories: ## Check all dependencies against the current RustSec advisories
+	@deny=$$(.ci/tool cargo-deny) && "$$deny" --locked check advisories
 
 .PHONY: contracts
 contracts: deps ## Compare the API of the Rust libraries and the Go modules with the releases, and compile programs of each (needs Go 1.26)
-	@.ci/deps python3
 	@python3 -B -m unittest discover --quiet --start-directory tests/contracts/rust
-	@$(WITH_LIBRARIES) python3 -B tests/contracts/rust/check.py
-	@$(WITH_LIBRARIES) tests/contracts/programs/check
+	@python3 -B tests/contracts/rust/check.py
+	@tests/contracts/programs/check
 	@tests/contracts/go/check
 
 .PHONY: record-contracts
 record-contracts: dev ## After a release: add its interfaces to tests/contracts (run it on the released commit)
 	@RECORD_CONTRACTS=1 $(INTEGRATION) releases::contracts
-	@$(WITH_LIBRARIES) python3 -B tests/contracts/rust/check.py --record
+	@python3 -B tests/contracts/rust/check.py --record
 
 .PHONY: console
 console: ## Check the sources of the console, and that console/dist is built from them (needs Node.js)
 	@.ci/console-build
 
-.PHONY: test-checkout
-test-checkout: ## Test that .ci/run compiles all changed files, although it reuses its build directory
+.PHONY: test-tiers
+test-tiers: ## Test the tiers of checks, and that .ci/run compiles all changed files although it reuses its build directory
+	@python3 -B -m unittest discover --quiet --top-level-directory . --start-directory tests/tiers --pattern '*_test.py'
 	@.ci/test-checkout
 
 ##@ Tests
 
 .PHONY: test
-test: dev ## Run all tests of the product (WITH_TOOLS=1 adds those of benches/ and jepsen/)
+test: build-tests ## Run all tests of the product (WITH_TOOLS=1 adds those of benches/ and jepsen/)
+	@$(TIERS) run test-rust test-docs test-crossings
+
+.PHONY: test-rust
+test-rust: build-tests ## Run the unit and integration tests, or those that a filter of nextest selects (TEST_FILTER='package(flotilla-raft)')
 	@.ci/deps curl libfaketime postgresql
-	@{ .ci/timed "tests" $(TEST) --no-fail-fast --tests && .ci/timed "tests in the documentation" $(TEST) --doc; } | .ci/test-summary
-	@$(MAKE) test-crossings
+	@$(NEXTEST) default $(TESTED) --tests --filterset "$${TEST_FILTER:-all()}"
+
+.PHONY: test-docs
+test-docs: deps ## Run the examples in the documentation of the libraries
+	@cargo test --locked --quiet $(TESTED) --doc
 
 .PHONY: test-crossings
 test-crossings: dev ## Check each cell of docs/internals/crossings.md with real nodes (CROSSINGS_ARGS="--column restored --row quotas")
@@ -270,22 +296,21 @@ test-crossings: dev ## Check each cell of docs/internals/crossings.md with real 
 	@python3 -B -m tests.crossings $(BINARY) $(CROSSINGS_ARGS)
 
 .PHONY: test-one
-test-one: dev ## Run the integration tests whose path contains NAME (NAME=push::delivery)
-	@.ci/deps curl libfaketime postgresql
-	@$(INTEGRATION) $(or $(NAME),$(error name a test: make test-one NAME=push::delivery))
+test-one: ## Run the tests whose path contains NAME (NAME=push::delivery)
+	@TEST_FILTER='test($(or $(NAME),$(error name a test: make test-one NAME=push::delivery)))' $(MAKE) test-rust
 
 .PHONY: build-tests
-build-tests: dev ## Build all tests without running them, and print the path of each binary
-	@.ci/timed "build of the tests" $(TEST) --tests --no-run
+build-tests: deps ## Build the binary and all tests, without running them
+	@.ci/timed "build of the tests" cargo build --locked $(TESTED) --bins --tests
 
 .PHONY: test-upgrade
-test-upgrade: dev ## Test rolling upgrades from the last release, under load (RELEASE=d548ed5 for the one before)
-	@released=$$($(WITH_LIBRARIES) .ci/released-binary build) && FLOTILLA_RELEASED_BIN=$$released \
-		FLOTILLA_RELEASED_LEVEL=$$(.ci/released-binary level) $(INTEGRATION) --ignored --nocapture --test-threads 1 rolling_upgrade
+test-upgrade: dev ## Test rolling upgrades from the last release, under load (RELEASE=04de259 for the one before)
+	@released=$$(.ci/released-binary build) && FLOTILLA_RELEASED_BIN=$$released \
+		FLOTILLA_RELEASED_LEVEL=$$(.ci/released-binary level) $(INTEGRATION) --ignored rolling_upgrade
 
 .PHONY: test-overload
 test-overload: dev ## Restart nodes that have 1,200 partitions and one core together, in about a minute (PARTITIONS=)
-	@FLOTILLA_OVERLOAD_PARTITIONS=$(or $(PARTITIONS),1200) $(INTEGRATION) --ignored --nocapture overloaded_nodes
+	@FLOTILLA_OVERLOAD_PARTITIONS=$(or $(PARTITIONS),1200) $(INTEGRATION) --ignored overloaded_nodes
 
 .PHONY: test-compaction
 test-compaction: dev $(NODE_TARGET) ## Run the tests of compaction with 1,000,000 changes instead of 100,000 (CHANGES=)
@@ -294,23 +319,23 @@ test-compaction: dev $(NODE_TARGET) ## Run the tests of compaction with 1,000,00
 .PHONY: test-memory
 test-memory: dev $(NODE_TARGET) ## Load a node of 512 MiB with 300 readers, 32 producers and 10 searches for 10 minutes (SECONDS=, MIB=)
 	@ulimit -n 4096 && FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_TEST_MEMORY_SECONDS=$(or $(SECONDS),600) FLOTILLA_TEST_MEMORY_MIB=$(or $(MIB),512) \
-		$(INTEGRATION) --ignored --nocapture small_node_serves
+		$(INTEGRATION) --ignored small_node_serves
 
 .PHONY: bench-quotas
 bench-quotas: dev $(NODE_TARGET) ## Flood a node through each interface under a quota, and measure the rate and the latency of others, in 7 minutes (SECONDS=)
-	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_QUOTA_SECONDS=$(or $(SECONDS),60) $(INTEGRATION) --ignored --nocapture floods_stay_within
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_QUOTA_SECONDS=$(or $(SECONDS),60) $(INTEGRATION) --ignored floods_stay_within
 
 .PHONY: bench-cost
 bench-cost: dev $(NODE_TARGET) ## Send a node the costliest filters, payloads and expressions, and measure the latency of others, in 3 minutes
-	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --ignored --nocapture costly_input_does_not
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --ignored costly_input_does_not
 
 .PHONY: bench-failover
 bench-failover: dev $(NODE_TARGET) ## Make one of two instances of a service unhealthy under load, and measure for how long calls fail, in 2 minutes
-	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --ignored --nocapture failover_under_load
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(INTEGRATION) --ignored failover_under_load
 
 .PHONY: bench-outage
 bench-outage: dev $(NODE_TARGET) ## Measure push with 1 % poison messages, and with an endpoint that answers 500 for 10 minutes, in 30 minutes (PART=outage or poison, SECONDS=)
-	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_OUTAGE_SECONDS=$(or $(SECONDS),600) $(INTEGRATION) --ignored --nocapture --test-threads 1 outage_figures::$(PART)
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_OUTAGE_SECONDS=$(or $(SECONDS),600) $(INTEGRATION) --ignored outage_figures::$(PART)
 
 .PHONY: test-manual
 test-manual: dev ## Run the commands of the README and of docs/ with real nodes (PAGES="README getting-started"; needs root or user namespaces)
@@ -328,7 +353,7 @@ test-clients: dev ## Build the examples in Go, Java, Node.js and Python, and run
 .PHONY: test-generated-clients
 test-generated-clients: dev ## Generate HTTP clients for Go, Java, Python and TypeScript, and call a node through each (CLIENTS="go java"; needs Go 1.23 or newer)
 	@.ci/languages
-	@python3 -B tests/generated/run.py $(BINARY) $(CLIENTS)
+	@python3 -B -m tests.generated.run $(BINARY) $(CLIENTS)
 
 .PHONY: test-services
 test-services: example-services ## Run the example of services, and test the Go module for services with real nodes
@@ -342,8 +367,23 @@ test-go: dev ## Test all Go modules with real nodes, and install them from a loc
 	done
 
 .PHONY: test-kafka
-test-kafka: dev ## Write and read with Kafka's clients for Java, Go, Node.js and Python while a node is killed (needs Go 1.21 or newer)
-	@tests/kafka/run $(BINARY)
+test-kafka: $(NODE_TARGET) ## Write and read with Kafka's clients for Java, Go, Node.js and Python on the reference deployment, while a node is killed (CLIENTS=go,node; needs root)
+	@.ci/languages iproute2
+	@python3 -B -m unittest --quiet tests.kafka.history_test
+	@python3 -B -m tests.kafka $(NODE_DIRECTORY)/flotilla $(if $(CLIENTS),--clients $(CLIENTS))
+
+.PHONY: test-kafka-reference
+test-kafka-reference: ## The same with librdkafka and Java's client only
+	@$(MAKE) test-kafka CLIENTS=java,python
+
+.PHONY: test-deployment
+test-deployment: dev ## Test the harness of the reference deployment (needs root)
+	@.ci/deps iproute2
+	@FLOTILLA_BIN=$(BINARY) python3 -B -m unittest --quiet tests.deployment.deployment_test
+
+.PHONY: test-benchmarks
+test-benchmarks: ## Test the method of the benchmarks, and that their pages match the published readings
+	@python3 -B -m unittest --quiet benches.sustained.method_test benches.pages_test benches.comparison.job_history_test
 
 .PHONY: test-avro
 test-avro: ## Compare verdicts, texts and bytes with Java's Avro on 10,000 generated pairs of schemas (PAIRS=; needs Java and Maven)
@@ -395,7 +435,7 @@ test-alerts: ## Test the alert rules and the dashboards with promtool
 .PHONY: test-stores
 test-stores: dev ## Test an archive with Azurite, and with mocks of Google Cloud Storage and of strict S3 buckets (needs Node.js)
 	@[ -d $(CACHE)/azurite ] || npm install --silent --prefix $(CACHE)/azurite azurite@3.37.0
-	@python3 -B tests/stores/run.py $(BINARY) $(CACHE)/azurite/node_modules/.bin/azurite-blob
+	@python3 -B -m tests.stores.run $(BINARY) $(CACHE)/azurite/node_modules/.bin/azurite-blob
 
 .PHONY: test-incident
 test-incident: dev test-alerts ## Cause each critical alert on real nodes with a real Prometheus, in about 7 minutes (needs root)
@@ -404,7 +444,7 @@ test-incident: dev test-alerts ## Cause each critical alert on real nodes with a
 .PHONY: test-chart
 test-chart: $(NODE_TARGET) ## Render the Helm chart with many values, and compare it with the released charts (needs Helm or micromamba)
 	@.ci/deps python3 python3-yaml
-	@helm=$$(.ci/helm) && HELM=$$helm BINARY=$(NODE_DIRECTORY)/flotilla /usr/bin/python3 -B -m unittest --quiet tests/kubernetes/test_render.py
+	@helm=$$(.ci/tool helm) && HELM=$$helm BINARY=$(NODE_DIRECTORY)/flotilla /usr/bin/python3 -B -m unittest --quiet tests/kubernetes/test_render.py
 
 .PHONY: test-kubernetes
 test-kubernetes: test-chart ## Install the Helm chart on a real Kubernetes, then update, disturb and grow it under load (needs root, cgroup v1 and micromamba)
@@ -421,7 +461,7 @@ test-package: dist ## Test installation, restart, upgrade and removal of the pac
 .PHONY: kills
 kills: dev $(NODE_TARGET) ## Write 10,000,000 records while 20 leaders are killed, and check that each is stored once (RECORDS=, KILLS=)
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_KILLS_RECORDS=$(or $(RECORDS),10000000) FLOTILLA_KILLS=$(or $(KILLS),20) \
-		$(INTEGRATION) --nocapture leader_kills_lose_and_duplicate_no_records
+		$(INTEGRATION) leader_kills_lose_and_duplicate_no_records
 
 .PHONY: capture-gaps
 capture-gaps: dev $(NODE_TARGET) ## Restore and promote a captured database, and check that the connector stops or copies again
@@ -432,40 +472,38 @@ capture-gaps: dev $(NODE_TARGET) ## Restore and promote a captured database, and
 capture-kills: dev $(NODE_TARGET) ## Capture 1,000,000 changes while 20 nodes and databases are killed, and check that each is stored once (CHANGES=, KILLS=)
 	@.ci/deps postgresql
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_CAPTURE_CHANGES=$(or $(CHANGES),1000000) FLOTILLA_CAPTURE_KILLS=$(or $(KILLS),20) \
-		$(INTEGRATION) --ignored --nocapture node_kills_lose_no_change
+		$(INTEGRATION) --ignored node_kills_lose_no_change
 
 .PHONY: capture-failover
 capture-failover: dev $(NODE_TARGET) ## Fail over to a standby of PostgreSQL 18 under load 10 times, and capture from a standby (FAILOVERS=, PG_BIN=)
 	@.ci/deps postgresql
 	@programs=$$(.ci/newest-postgres) && PG_BIN=$$programs FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_FAILOVERS=$(or $(FAILOVERS),10) \
-		$(INTEGRATION) --ignored --nocapture --test-threads 1 capture::database::failover
+		$(INTEGRATION) --ignored capture::database::failover
 
 .PHONY: capture-databases
 capture-databases: dev $(NODE_TARGET) ## Test change capture with virtual columns of PostgreSQL 18, slow queries and lost queries (PG_BIN=)
 	@.ci/deps postgresql
 	@programs=$$(.ci/newest-postgres) && PG_BIN=$$programs FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla \
-		$(INTEGRATION) --ignored --test-threads 1 capture::migrations capture::database::connector capture::database::silence
+		$(INTEGRATION) --ignored capture::migrations capture::database::connector capture::database::silence
 
 .PHONY: capture-migrations
 capture-migrations: $(NODE_TARGET) ## Run migrations of three tools and rotate partitions under writes, and compare topics and tables (PG_BIN=)
 	@jepsen/migrations/run $(NODE_DIRECTORY)/flotilla
 
 .PHONY: capture-histories
-capture-histories: $(NODE_TARGET) ## Play 500 seeded histories of a database and its connector: topics equal tables, or its state names them (HISTORIES=, SEED=)
+capture-histories: $(NODE_TARGET) build-chaos ## Play 500 seeded histories of a database and its connector: topics equal tables, or its state names them (HISTORIES=, SEED=)
 	@.ci/deps postgresql
-	@.ci/timed "build of chaos" $(BUILD_CHAOS)
 	@$(CHAOS) histories --seed $(or $(SEED),1) --count $(or $(HISTORIES),500) $(CHAOS_ARGS)
 
 .PHONY: capture-verify
 capture-verify: dev $(NODE_TARGET) ## Verify 5,000,000 rows with 10 planted differences, and compare the time with that of the copy (ROWS=)
 	@.ci/deps postgresql
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_VERIFY_ROWS=$(or $(ROWS),5000000) \
-		$(INTEGRATION) --ignored --nocapture --test-threads 1 capture::verify
+		$(INTEGRATION) --ignored capture::verify
 
 .PHONY: chaos
-chaos: $(NODE_TARGET) ## Inject faults into a cluster for 10 minutes, and check the results of its clients (SECONDS=, CHAOS_ARGS="--seed 7"; power failures need root)
+chaos: $(NODE_TARGET) build-chaos ## Inject faults into a cluster for 10 minutes, and check the results of its clients (SECONDS=, CHAOS_ARGS="--seed 7"; power failures need root)
 	@.ci/deps e2fsprogs xfsprogs libfaketime postgresql
-	@.ci/timed "build of chaos" $(BUILD_CHAOS)
 	@$(CHAOS) run --seconds $(or $(SECONDS),600) \
 		--out $(CHAOS_OUT) $(CHAOS_ARGS)
 
@@ -482,6 +520,10 @@ chaos-librdkafka:
 	@python3 -m venv $(CACHE)/chaos-kafka
 	@$(CACHE)/chaos-kafka/bin/pip install --quiet --disable-pip-version-check -r tests/kafka/requirements.txt
 
+.PHONY: chaos-all
+chaos-all: chaos-librdkafka ## Run chaos for 20 minutes with all workloads together (SECONDS=, CHAOS_ARGS=)
+	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1200) CHAOS_ARGS="--workloads all $(CHAOS_ARGS)"
+
 .PHONY: chaos-kafka
 chaos-kafka: chaos-librdkafka ## Run chaos for 30 minutes with producers and consumer groups of librdkafka (SECONDS=, CHAOS_ARGS=)
 	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1800) \
@@ -497,7 +539,7 @@ LEVEL_2_WORKLOADS := ,transactions,kafka-transactions,conditional
 UPGRADE_WORKLOADS = $(RELEASED_WORKLOADS)$(if $(filter-out 0 1,$(shell RELEASE=$(RELEASE) .ci/released-binary level)),$(LEVEL_2_WORKLOADS))
 .PHONY: chaos-upgrade
 chaos-upgrade: chaos-librdkafka ## Upgrade from the previous release node by node, and back from half way, while all its workloads run, in 5 minutes (RELEASE=, CHAOS_ARGS=)
-	@released=$$($(WITH_LIBRARIES) .ci/released-binary build) && PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=220 \
+	@released=$$(.ci/released-binary build) && PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=220 \
 		CHAOS_ARGS="--upgrade-from $$released --workloads $(UPGRADE_WORKLOADS) --rate 1500 --faults rolling-restart $(CHAOS_ARGS)"
 
 .PHONY: chaos-archive
@@ -543,19 +585,24 @@ chaos-long: ## Run chaos 8 times for 15 minutes, with different seeds
 		$(MAKE) chaos SECONDS=900 CHAOS_OUT=$(CHAOS_OUT)/long-$$seed CHAOS_ARGS="--seed $$seed $(CHAOS_ARGS)" || status=$$?; \
 	done; exit $$status
 
-# The binary with defects is copied to another directory, and the normal one is built again, to prevent accidental use.
+# In a directory of its own, so that nothing else uses that binary by accident.
+WITH_DEFECTS := $(CARGO_TARGET_DIR)/with-defects
+.PHONY: build-defects
+build-defects: deps
+	@.ci/timed "build with defects" $(BUILD_OPTIMISED) flotilla --features planted-defects --target-dir $(WITH_DEFECTS)
+
+.PHONY: build-chaos
+build-chaos: deps
+	@.ci/timed "build of chaos" $(BUILD_CHAOS)
+
 .PHONY: chaos-defects
-chaos-defects: deps ## Check that chaos detects 15 planted defects in real nodes, in 30 minutes (needs root)
+chaos-defects: build-defects build-chaos ## Check that chaos detects 15 planted defects in real nodes, in 30 minutes (needs root)
 	@.ci/deps e2fsprogs xfsprogs postgresql
-	@.ci/timed "build with defects" $(BUILD_OPTIMISED) flotilla --features planted-defects
-	@mkdir -p $(CACHE)/chaos-defects && cp $(OPTIMISED)/flotilla $(CACHE)/chaos-defects/flotilla
-	@.ci/timed "build" $(BUILD_OPTIMISED) flotilla
-	@.ci/timed "build of chaos" $(BUILD_OPTIMISED) flotilla-chaos
-	@jepsen/defects $(OPTIMISED)/chaos $(CACHE)/chaos-defects/flotilla $(CACHE)/chaos-defects
+	@mkdir -p $(CACHE)/chaos-defects
+	@jepsen/defects $(NODE_DIRECTORY)/chaos $(WITH_DEFECTS)/$(BUILD_PROFILE)/flotilla $(CACHE)/chaos-defects
 
 .PHONY: chaos-docker
-chaos-docker: image ## Inject faults into three containers for 3 minutes, and check the results of their clients (SECONDS=, CHAOS_ARGS=)
-	@.ci/timed "build of chaos" $(BUILD_CHAOS)
+chaos-docker: image build-chaos ## Inject faults into three containers for 3 minutes, and check the results of their clients (SECONDS=, CHAOS_ARGS=)
 	@.ci/with-docker $(NODE_DIRECTORY)/chaos run --world containers --seconds $(or $(SECONDS),180) \
 		--out $(CHAOS_OUT) $(CHAOS_ARGS)
 
@@ -571,7 +618,7 @@ chaos-figures: build ## Measure the figures of the guarantees under faults, in a
 SIM := $(CARGO_TARGET_DIR)/release/flotilla-sim
 .PHONY: sim-build
 sim-build: deps
-	@.ci/timed "build of the simulation" $(CARGO) build --release --locked --manifest-path tests/sim/Cargo.toml
+	@.ci/timed "build of the simulation" cargo build --release --locked --manifest-path tests/sim/Cargo.toml
 
 .PHONY: sim
 sim: sim-build ## Simulate clusters with faults, from 1,500 seeds, in 15 to 20 minutes (SEEDS=, SIM_ARGS="--from 5000")
@@ -584,14 +631,14 @@ sim-transactions: ## Simulate transactions and conditional appends, from 1,500 s
 
 .PHONY: sim-archive
 sim-archive: deps ## Simulate an archive with a faulty store, lost objects, jumps of clocks, twins and takeovers, from 1,500 seeds (SEEDS=)
-	@FLOTILLA_ARCHIVE_SEEDS=$(or $(SEEDS),1500) .ci/some-tests $(TEST) --lib -- --nocapture archive_has_no_gap no_disaster_
+	@FLOTILLA_ARCHIVE_SEEDS=$(or $(SEEDS),1500) $(LONG_TESTS) --lib -- archive_has_no_gap no_disaster_
 
 # The other two packages have no library. They select the usual features of the dependencies, so that these are not compiled again.
-TEST_PUSH = $(CARGO) test --locked --lib --package flotilla-push --package flotilla --package flotilla-tests
+TEST_PUSH = $(LONG_TESTS) --lib --package flotilla-push --package flotilla --package flotilla-tests
 .PHONY: sim-queues
 sim-queues: deps ## Simulate a queue with faulty workers, failing saves, crashes and hand-overs, from 1,500 seeds, and check 3 planted defects (SEEDS=)
-	@FLOTILLA_QUEUE_SEEDS=$(or $(SEEDS),1500) .ci/some-tests $(TEST_PUSH) -- --nocapture simulated_queue_
-	@.ci/some-tests $(TEST_PUSH) --features flotilla-push/planted-defects -- --ignored --nocapture simulation_detects_planted_defects
+	@FLOTILLA_QUEUE_SEEDS=$(or $(SEEDS),1500) $(TEST_PUSH) -- simulated_queue_
+	@$(TEST_PUSH) --features flotilla-push/planted-defects -- --ignored simulation_detects_planted_defects
 
 .PHONY: sim-short
 sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in 2 minutes
@@ -603,19 +650,19 @@ sim-defects: sim-build ## Check that the simulation detects 39 planted defects
 	@$(SIM) defects $(SIM_ARGS)
 
 .PHONY: fuzz
-fuzz: deps ## Fuzz the parsers of record batches, requests, Kafka's protocol, lines, tokens, expressions and database changes (SECONDS=60 each, or TARGET= and RUNS=; needs nightly Rust and cargo-fuzz)
+fuzz: deps ## Fuzz the parsers of record batches, requests, Kafka's protocol, lines, tokens, expressions and database changes (SECONDS=60 each, or TARGET= and RUNS=; needs nightly Rust)
 	@.ci/fuzz $(or $(SECONDS),60) $(TARGET) $(RUNS)
 
 ##@ Benchmarks
 
 .PHONY: bench
-bench: build ## Measure speed and resource usage, beside Kafka and NATS where they apply (BENCH_ARGS=list, --help or --quick; NATS needs Go 1.26)
+bench: build ## Measure speed and resource usage beside Kafka (BENCH_ARGS=list, --help or --quick; needs root)
 	@.ci/languages kcat fio iproute2 libeatmydata1 protobuf-compiler
 	@FLOTILLA_BIN=$(OPTIMISED)/flotilla python3 -B -m benches $(BENCH_ARGS)
 
 .PHONY: bench-jobs
 bench-jobs: $(if $(FLOTILLA_BIN),,build) ## Take 1,000,000 keyed jobs from a queue while nodes and workers are killed, then hold one for 10 minutes (FLOTILLA_BIN=, BENCH_ARGS=; needs Go 1.26)
-	@.ci/deps kcat protobuf-compiler python3
+	@.ci/deps kcat protobuf-compiler
 	@python3 -B -m unittest --quiet benches.comparison.job_history_test
 	@FLOTILLA_BIN=$(or $(FLOTILLA_BIN),$(OPTIMISED)/flotilla) python3 -B -m benches jobs $(BENCH_ARGS)
 
@@ -629,8 +676,3 @@ bench-driver: deps
 	@.ci/deps postgresql
 	@.ci/timed "build of the load driver" $(BUILD_OPTIMISED) flotilla-benches
 	@echo $(OPTIMISED)/flotilla-benches
-
-# Built from source, and not in the target directory of the workspace, which it would lock.
-$(CARGO_DENY):
-	@.ci/timed "install cargo-deny $(CARGO_DENY_VERSION) (about 3 minutes on 2 cores, once)" \
-		env -u CARGO_TARGET_DIR cargo install --debug --quiet --locked cargo-deny@$(CARGO_DENY_VERSION) --root $(CARGO_DENY_ROOT)

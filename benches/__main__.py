@@ -34,7 +34,7 @@ USAGE = """%(prog)s [ROW...] [OPTION...] [-- OPTION OF THE LOAD DRIVER...]
        %(prog)s show FILE...
        %(prog)s publish [--replace] FILE..."""
 PROFILES = ("dist", "release", "debug")
-BUILD_BINARY = Path(os.environ.get("CARGO_TARGET_DIR", tools.CACHE / "target")) / "release/flotilla"
+BUILD_BINARY = Path(os.environ.get("CARGO_TARGET_DIR", "target")).resolve() / "release/flotilla"
 SIZES = {
     "runs": "runs of each system in each row, except for the rows of the load driver",
     "seconds": "duration of a short run",
