@@ -251,7 +251,7 @@ impl World for ContainerWorld {
 
     /// The containers cannot reach the endpoint of a subscription, which is in the process of the run.
     fn workloads(&self) -> Vec<Workload> {
-        let workloads = Workload::ALL.into_iter();
+        let workloads = Workload::defaults().into_iter();
         workloads
             .filter(|one| !matches!(one, Workload::Subscriptions | Workload::Capture))
             .collect()

@@ -2,6 +2,7 @@
 //! file. `chaos figure` runs the measurements for the guarantees, and `chaos histories` tests change capture.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -10,9 +11,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow, bail};
 use clap::{Parser, Subcommand};
 use flotilla_chaos::{
-    CaptureHistory, ContainerWorld, FaultKind, Figure, FigureOptions, FullWorld, HistoryOptions,
-    HistoryVerdict, NodeOptions, RunOptions, Workload, World, execute_run, run_histories,
-    write_files,
+    CaptureHistory, CheckResult, ContainerWorld, FaultKind, Figure, FigureOptions, FullWorld,
+    HistoryOptions, HistoryVerdict, NodeOptions, RunOptions, UnknownWorkloadError, Workload, World,
+    execute_run, run_histories, write_files,
 };
 use flotilla_chaos_cluster::{Clocks, find_binary};
 use tokio::signal::unix::{SignalKind, signal};
@@ -100,10 +101,10 @@ struct Run {
     /// Faults to inject, separated by commas: see `chaos faults`. Default: all that are possible.
     #[arg(long, value_delimiter = ',')]
     faults: Vec<FaultKind>,
-    /// Workloads to run, separated by commas. Default: all but `kafka`, `services`, `transactions`,
-    /// `kafka-transactions`, `conditional` and `queues`.
-    #[arg(long, value_delimiter = ',')]
-    workloads: Vec<Workload>,
+    /// Workloads to run, separated by commas, or `all`. Default: all but `kafka`, `services`, `transactions`,
+    /// `kafka-transactions`, `conditional` and `queues`. Those of Kafka need the Python package confluent-kafka.
+    #[arg(long, value_delimiter = ',', value_parser = workloads)]
+    workloads: Vec<BTreeSet<Workload>>,
     /// A setting for every node, such as `log.level="debug"`. Overrides the default of chaos runs. May be repeated.
     #[arg(long = "set", value_name = "KEY=TOML", value_parser = setting)]
     settings: Vec<(String, String)>,
@@ -332,22 +333,27 @@ async fn measure_figures(run: &FigureRun) -> anyhow::Result<ExitCode> {
 async fn run_and_report<W: World>(run: &Run, world: &W) -> anyhow::Result<ExitCode> {
     let possible = world.fault_kinds();
     refuse_impossible(&run.faults, &possible)?;
-    let workloads = world.workloads();
-    if let Some(workload) = run.workloads.iter().find(|one| !workloads.contains(one)) {
+    let supported = world.workloads();
+    let named: BTreeSet<_> = run.workloads.iter().flatten().copied().collect();
+    let named: Vec<_> = named.into_iter().collect();
+    if let Some(workload) = named.iter().find(|workload| !supported.contains(workload)) {
         bail!("the workload {workload} is not possible in this world: see --world");
     }
-    let usual = Workload::ALL.into_iter();
-    let usual: Vec<_> = usual.filter(|one| workloads.contains(one)).collect();
+    let mut defaults = Workload::defaults();
+    defaults.retain(|workload| supported.contains(workload));
     let options = RunOptions {
         seed: run.seed,
         length: Duration::from_secs(run.seconds),
         faults: or_all(&run.faults, &possible),
-        workloads: or_all(&run.workloads, &usual),
+        workloads: or_all(&named, &defaults),
         rate: run.rate,
     };
     let started = Instant::now();
     let say = |what: &str| progress(started, what);
-    let result = execute_run(world, options, say).await?;
+    let result = match execute_run(world, options, say).await {
+        Ok(result) => result,
+        Err(error) => return report_aborted(run, world, error).await,
+    };
     write_files(&result, &run.out).context("the report cannot be written")?;
     let kept = world.keep_logs(&run.out).await;
     kept.context("what the nodes have said cannot be kept")?;
@@ -357,6 +363,27 @@ async fn run_and_report<W: World>(run: &Run, world: &W) -> anyhow::Result<ExitCo
     }
     println!("{}", result.judgement.line(run.seed));
     Ok(ExitCode::from(result.judgement.ruling.exit_code()))
+}
+
+/// A run that ends with an error is inconclusive, unless a node has failed. That may be the cause of the error.
+#[expect(clippy::print_stdout, reason = "the verdict is the output")]
+async fn report_aborted<W: World>(
+    run: &Run,
+    world: &W,
+    error: anyhow::Error,
+) -> anyhow::Result<ExitCode> {
+    let failures = world.panics().await;
+    if failures.is_empty() {
+        return Err(error);
+    }
+    println!("the run was aborted: {error:#}");
+    for failure in failures {
+        println!("{failure}");
+    }
+    std::fs::create_dir_all(&run.out)?;
+    world.keep_logs(&run.out).await?;
+    println!("verdict: {} seed={}", CheckResult::Fail.word(), run.seed);
+    Ok(ExitCode::from(CheckResult::Fail.exit_code()))
 }
 
 fn refuse_impossible(wanted: &[FaultKind], possible: &[FaultKind]) -> anyhow::Result<()> {
@@ -369,6 +396,14 @@ fn refuse_impossible(wanted: &[FaultKind], possible: &[FaultKind]) -> anyhow::Re
         );
     }
     Ok(())
+}
+
+/// The workloads that one name selects.
+fn workloads(name: &str) -> Result<BTreeSet<Workload>, UnknownWorkloadError> {
+    if name == "all" {
+        return Ok(Workload::all().into_iter().collect());
+    }
+    Ok([name.parse()?].into())
 }
 
 fn setting(text: &str) -> Result<(String, String), String> {

@@ -125,9 +125,7 @@ pub async fn execute_run<W: World>(
     sleep(SETTLE).await;
     let worked_for = Duration::from_nanos(recorder.now().get());
     stop.cancel();
-    if !end_all(&mut processes).await {
-        say("some clients were still waiting, and are left behind");
-    }
+    breakdowns.extend(end_all(&mut processes, &mut say).await);
     // If the cluster did not recover, most reads fail, so a shorter timeout is sufficient.
     let timeout = FINAL_TIMEOUT / if breakdowns.is_empty() { 1 } else { 6 };
     read_results(world, &context, &recorder, &options, timeout, &mut say).await?;
@@ -213,12 +211,21 @@ async fn note_deletions<W: World>(world: &W, recorder: &Recorder) {
     }
 }
 
-/// Waits for the processes to end. Returns false if some had to be aborted.
-async fn end_all(processes: &mut JoinSet<()>) -> bool {
-    let ending = async { while processes.join_next().await.is_some() {} };
-    let ended = timeout(STOP_TIMEOUT, ending).await.is_ok();
+/// Waits for the processes to end, and aborts those that do not. Returns a line for each one that has panicked.
+async fn end_all(processes: &mut JoinSet<()>, mut say: impl FnMut(&str) + Send) -> Vec<String> {
+    let mut panics = Vec::new();
+    let ending = async {
+        while let Some(ended) = processes.join_next().await {
+            if let Err(error) = ended {
+                panics.push(format!("a client has failed: {error}"));
+            }
+        }
+    };
+    if timeout(STOP_TIMEOUT, ending).await.is_err() {
+        say("some clients were still waiting, and are left behind");
+    }
     processes.shutdown().await;
-    ended
+    panics
 }
 
 /// The conditions under which a run is conclusive. Every scheduled kind of fault must have occurred and, unless all of

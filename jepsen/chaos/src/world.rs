@@ -41,7 +41,7 @@ pub trait World: Send + Sync {
 
     /// The workloads that this world supports.
     fn workloads(&self) -> Vec<Workload> {
-        Workload::known().collect()
+        Workload::all()
     }
 
     /// Whether a node still runs an earlier release.

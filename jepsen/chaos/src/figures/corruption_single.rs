@@ -82,6 +82,8 @@ pub(super) async fn measure(
             for number in (worker..count).step_by(NODES as usize) {
                 fates.push(subject.try_change(seed.wrapping_add(number.into())).await?);
             }
+            let panics = subject.cluster.panics().into_iter();
+            fates.extend(panics.map(|panic| ("unknown".to_owned(), Fate::Wrong(panic))));
             anyhow::Ok(fates)
         });
     }

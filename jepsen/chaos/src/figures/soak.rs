@@ -37,7 +37,7 @@ pub(super) async fn measure(
         seed: options.seed,
         length: Duration::from_secs(seconds.into()),
         faults,
-        workloads: Workload::ALL.to_vec(),
+        workloads: Workload::defaults(),
         rate: RATE,
     };
     let run = execute_run(&world, run_options, |what: &str| say(what)).await?;

@@ -10,11 +10,11 @@ use flotilla_client::{
 };
 use flotilla_proxy::{Condition, Plan};
 use futures::future::try_join_all;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::addresses;
 use super::restart::wait_for_redundancy;
 use super::site::Site;
+use super::{READY_TIMEOUT, addresses};
 use crate::fault::FaultKind;
 
 const TOPIC: &str = "partial-failures";
@@ -30,6 +30,10 @@ const STARVED_PERCENT: u32 = 5;
 const SETTLING_TIME: Duration = Duration::from_secs(2);
 /// Maximum time from the beginning of the fault until all partitions have accepted a write.
 const AVAILABLE_WITHIN: Duration = Duration::from_secs(30);
+/// The same if replicas are incomplete. A node may then be in the middle of its start, which has a limit of its own.
+const AVAILABLE_IN_RECOVERY_WITHIN: Duration = AVAILABLE_WITHIN.saturating_add(READY_TIMEOUT);
+/// Replicas that are complete within this time are not recovering: the topic is new, or a follower lags for a moment.
+const COMPLETE_WITHIN: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug)]
 enum Impairment {
@@ -69,17 +73,23 @@ pub(super) async fn inject(
         Err(error) if error.code() != ErrorCode::TopicExists => return Err(error.into()),
         _ => {}
     }
-    // A node that is still recovering from the previous fault would use up the time limit with its start.
-    wait_for_redundancy(site).await?;
+    let (replicas, limit) = match timeout(COMPLETE_WITHIN, wait_for_redundancy(site)).await {
+        Ok(Ok(())) => ("complete", AVAILABLE_WITHIN),
+        Ok(Err(error)) => return Err(error),
+        Err(_) => ("incomplete", AVAILABLE_IN_RECOVERY_WITHIN),
+    };
     let applied = impair(site, impairment, leader).await;
     let begun_at = Instant::now();
     let written = match &applied {
-        Ok(()) => timeout_at(begun_at + AVAILABLE_WITHIN, write_to_all(&client, &topic)).await,
+        Ok(()) => timeout_at(begun_at + limit, write_to_all(&client, &topic)).await,
         Err(_) => Ok(Ok(())),
     };
     let seconds = begun_at.elapsed().as_secs_f64();
     heal(site)?;
-    let what = format!("{impairment:?}, while {} led most", leader.name());
+    let what = format!(
+        "{impairment:?}, while {} led most and replicas were {replicas}",
+        leader.name()
+    );
     // Nodes must start and stop without a reader of their output.
     if let (Impairment::StalledOutput, Err(error)) = (impairment, &applied) {
         site.breaches.push(format!("{what}: {error:#}"));
@@ -88,7 +98,7 @@ pub(super) async fn inject(
     match written {
         Ok(written) => written?,
         Err(_) => site.breaches.push(format!(
-            "{what}: some partitions accepted no write for {AVAILABLE_WITHIN:?}"
+            "{what}: some partitions accepted no write for {limit:?}"
         )),
     }
     Ok((

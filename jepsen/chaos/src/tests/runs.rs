@@ -25,7 +25,7 @@ async fn short_run() -> RunResult {
         seed: SEED,
         length: Duration::from_secs(12),
         faults: vec![FaultKind::KillLeader, FaultKind::Pause],
-        workloads: Workload::ALL.to_vec(),
+        workloads: Workload::defaults(),
         rate: RATE,
     };
     let result = execute_run(&world, options, |what| eprintln!("{what}")).await;
@@ -79,7 +79,7 @@ async fn power_cuts_and_broken_links_lose_nothing() {
         seed: SEED,
         length: Duration::from_secs(20),
         faults: vec![FaultKind::PowerCut, FaultKind::Isolate],
-        workloads: Workload::ALL.to_vec(),
+        workloads: Workload::defaults(),
         // After a power cut, the nodes also have to catch up.
         rate: RATE / 2,
     };

@@ -30,6 +30,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use clap::ValueEnum;
 pub use context::{ContextOptions, LoadedTopic, WorkloadContext};
 use flotilla_client::PartitionIndex;
 pub(crate) use idempotent::send_all;
@@ -43,7 +44,7 @@ use self::appender::Appender;
 use self::context::{COMPACT, RequestTimeouts};
 
 /// The available workloads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]
 pub enum Workload {
     /// Producers without an identity, and consumers that choose their partitions.
     Assigned,
@@ -92,33 +93,24 @@ pub struct UnknownWorkloadError {
 }
 
 impl Workload {
-    /// The workloads of a default run. The others run only if they are named.
-    pub const ALL: [Self; 13] = [
-        Self::Assigned,
-        Self::Compacted,
-        Self::Idempotent,
-        Self::Pipelined,
-        Self::Groups,
-        Self::Jobs,
-        Self::Http,
-        Self::Tail,
-        Self::Topics,
-        Self::Subscriptions,
-        Self::Scheduled,
-        Self::Capture,
-        Self::Steady,
-    ];
+    /// Every workload.
+    pub fn all() -> Vec<Self> {
+        Self::value_variants().to_vec()
+    }
 
-    /// Including those that are not in [`Self::ALL`].
-    pub fn known() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain([
+    /// The workloads of a run that names none. They do not need librdkafka.
+    pub fn defaults() -> Vec<Self> {
+        let optional = [
             Self::Kafka,
             Self::Services,
             Self::Transactions,
             Self::KafkaTransactions,
             Self::Conditional,
             Self::Queues,
-        ])
+        ];
+        let mut workloads = Self::all();
+        workloads.retain(|workload| !optional.contains(workload));
+        workloads
     }
 
     /// The name on the command line, and of the topic.
@@ -261,7 +253,8 @@ impl FromStr for Workload {
     type Err = UnknownWorkloadError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let found = Self::known().find(|workload| workload.name() == text);
+        let mut all = Self::all().into_iter();
+        let found = all.find(|workload| workload.name() == text);
         found.ok_or_else(|| UnknownWorkloadError {
             text: text.to_owned(),
         })
@@ -276,8 +269,13 @@ impl fmt::Display for Workload {
 
 impl fmt::Display for UnknownWorkloadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<_> = Workload::known().map(Workload::name).collect();
-        write!(f, "{:?} is no workload: {}", self.text, names.join(", "))
+        let names: Vec<_> = Workload::all().into_iter().map(Workload::name).collect();
+        write!(
+            f,
+            "{:?} is not a workload; values: all, {}",
+            self.text,
+            names.join(", ")
+        )
     }
 }
 
