@@ -6,7 +6,9 @@ use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use flotilla_client::{Client, ClientError, NodeId, ProducerConfig, ProducerRecord, TopicName};
+use flotilla_client::{
+    Client, ClientError, ErrorCode, NodeId, ProducerConfig, ProducerRecord, TopicName,
+};
 use flotilla_harness::cluster::Cluster;
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
@@ -16,6 +18,11 @@ use futures::future::try_join_all;
 use crate::support::topics::{create, name};
 
 const MEBIBYTES: u32 = 160;
+/// The volume has room for more records than this.
+const ROOM_MEGABYTES: u32 = 70;
+/// A new segment and the journal files with the same records exist together for a moment, and can use up the reserve. Such a
+/// refusal ends by itself within the time for which producers over HTTP retry.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(30);
 const NODE: NodeId = NodeId::new(1);
 
@@ -36,14 +43,14 @@ async fn deleting_a_topic_makes_room_on_a_full_volume() {
 
     phase("fill the volume with records, and delete their topic");
     create(&client, &large, 1, 1).await;
-    let taken = fill(&client, &large).await;
-    assert!(taken > 60, "{taken} MB were taken");
+    fill(&client, &large).await;
     client.admin().delete_topic(&large).await.unwrap();
-    wait_for_room(&client, &small).await;
+    wait_for_free_space(&client).await;
+    write_megabyte(&client, &small).await.unwrap();
 
     phase("fill it again, and let another program take the rest");
     create(&client, &large, 1, 1).await;
-    fill_again(&client, &large).await;
+    fill(&client, &large).await;
     take_the_rest(&data_dir.join("of-another-program"));
 
     phase("it starts, changes topics and deletes them");
@@ -59,22 +66,23 @@ async fn deleting_a_topic_makes_room_on_a_full_volume() {
     wait_for_room(&client, &small).await;
 }
 
-/// Writes records of one megabyte until one is refused, and returns the number of stored megabytes.
-async fn fill(client: &Client, topic: &TopicName) -> u32 {
-    for megabyte in 0..2 * MEBIBYTES {
-        if write_megabyte(client, topic).await.is_err() {
-            return megabyte;
+/// Writes one megabyte at a time. The first error must be a full disk, and must not come early.
+async fn fill(client: &Client, topic: &TopicName) {
+    for taken in 0..2 * MEBIBYTES {
+        if let Err(error) = write_megabyte(client, topic).await {
+            assert_eq!(error.code(), ErrorCode::DiskFull, "{error:?}");
+            assert!(taken > ROOM_MEGABYTES, "only {taken} MB were taken");
+            return;
         }
     }
     panic!("the volume takes more than it has room for");
 }
 
-/// The space of a deleted topic can still become free after a first refusal.
-async fn fill_again(client: &Client, topic: &TopicName) {
-    let mut taken = 0;
-    until("the volume has taken 60 MB again", TIMEOUT, async || {
-        taken += fill(client, topic).await;
-        (taken > 60).then_some(())
+/// A deletion frees its space in the background. An accepted write does not prove that it is done.
+async fn wait_for_free_space(client: &Client) {
+    until("the space of the topic is free", TIMEOUT, async || {
+        let nodes = client.admin().describe_nodes().await.unwrap();
+        (nodes[0].disk_free_bytes > u64::from(ROOM_MEGABYTES) * 1_000_000).then_some(())
     })
     .await;
 }
@@ -88,7 +96,7 @@ async fn wait_for_room(client: &Client, topic: &TopicName) {
 
 async fn write_megabyte(client: &Client, topic: &TopicName) -> Result<(), ClientError> {
     let producer = client.producer(ProducerConfig {
-        delivery_timeout: Duration::from_secs(1),
+        delivery_timeout: DELIVERY_TIMEOUT,
         ..ProducerConfig::default()
     })?;
     let record = || ProducerRecord::new(topic.clone(), vec![7_u8; 100_000]);
