@@ -74,7 +74,9 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         Defect::LeadWithoutCommits
         | Defect::FollowUnreachable
         | Defect::FixedLease
-        | Defect::FixedElectionTimeout => &["availability"],
+        | Defect::FixedElectionTimeout
+        | Defect::KeepStarvedLeader => &["availability"],
+        Defect::BlameLeaderForPause => &["stable-leader"],
         Defect::ForgetProducers | Defect::AppendDuplicates => &["duplicate", "idempotent-producer"],
         Defect::ForgetMessageIds => &["message-id"],
         Defect::ForgetOwners | Defect::IgnoreFence => &["guarded-write"],
@@ -135,6 +137,8 @@ const fn scenario(defect: Defect) -> Scenario {
         | Defect::FollowUnreachable
         | Defect::FixedLease
         | Defect::FixedElectionTimeout => Scenario::PartialFailures,
+        Defect::KeepStarvedLeader => Scenario::StarvedLeader,
+        Defect::BlameLeaderForPause => Scenario::PausedFollowers,
         _ => Scenario::Crashes,
     }
 }

@@ -107,10 +107,15 @@ fn run_here(arguments: &SeedArguments) -> anyhow::Result<ExitCode> {
         None => Trace::default(),
     };
     let mut run = Run::new(arguments.seed, arguments.scenario, trace)?;
-    let outcome = run.execute(arguments.faulty_ms);
+    let mut outcome = run.execute(arguments.faulty_ms);
     if let Some(path) = &arguments.history {
         let mut file = std::io::BufWriter::new(std::fs::File::create(path)?);
         run.record.history().write_json_lines(&mut file)?;
+    }
+    // The final reads and the end of the nodes come after the last check of the run.
+    drop(run);
+    if let Some(panic) = panics::take() {
+        outcome.broken.entry("panic".to_owned()).or_insert(panic);
     }
     println!("{}", serde_json::to_string(&outcome)?);
     Ok(if outcome.broken.is_empty() {

@@ -93,7 +93,7 @@ pub(crate) fn run(arguments: &RunArguments) -> anyhow::Result<ExitCode> {
 fn tasks(arguments: &RunArguments) -> anyhow::Result<Vec<Task>> {
     let mut tasks = regressions()?;
     tasks.retain(|task| arguments.scenario.is_none_or(|only| only == task.scenario));
-    for scenario in Scenario::ALL {
+    for &scenario in Scenario::value_variants() {
         let seeds = arguments.from..arguments.from + arguments.seeds;
         let seeds = seeds.filter(|seed| match arguments.scenario {
             Some(only) => only == scenario,

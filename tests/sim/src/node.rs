@@ -42,6 +42,8 @@ const COMPACTION_MEMORY: usize = 600;
 const DELETIONS_MS: u64 = 3_000;
 /// Longer than any difference between clocks. Milliseconds.
 const FOREVER_MS: u64 = 365 * 24 * 3_600_000;
+/// The share of the time in which a starved node runs.
+const STARVED_PERCENT: u64 = 5;
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 
 pub(crate) struct Node {
@@ -55,6 +57,8 @@ pub(crate) struct Node {
     running: Option<Running>,
     /// Duration of the current pause, if the node is paused. Milliseconds.
     paused_ms: Option<u64>,
+    /// Interval at which the node runs, if it is starved. Milliseconds.
+    burst_interval_ms: Option<u64>,
     is_doomed: bool,
 }
 
@@ -136,6 +140,7 @@ impl Node {
             is_intact: false,
             running: None,
             paused_ms: None,
+            burst_interval_ms: None,
             is_doomed: false,
         }
     }
@@ -183,6 +188,14 @@ impl Node {
 
     /// Advances the time of the node by one millisecond.
     pub(crate) fn pass_ms(&mut self) {
+        if let Some(interval_ms) = self.burst_interval_ms {
+            let burst_ms = interval_ms * STARVED_PERCENT / 100;
+            if self.machine.time.now_ms() % interval_ms < burst_ms {
+                self.resume();
+            } else {
+                self.pause();
+            }
+        }
         match (&mut self.paused_ms, &self.running) {
             (Some(ms), _) => *ms += 1,
             (None, Some(running)) => {
@@ -207,6 +220,20 @@ impl Node {
             let passed = async move { tokio::time::advance(Duration::from_millis(ms)).await };
             running.runtime.block_on(passed);
         }
+    }
+
+    /// Pauses the process, except for a short burst in each interval.
+    pub(crate) const fn starve(&mut self, interval_ms: u64) {
+        self.burst_interval_ms = Some(interval_ms);
+    }
+
+    pub(crate) const fn is_starved(&self) -> bool {
+        self.burst_interval_ms.is_some()
+    }
+
+    pub(crate) fn end_starvation(&mut self) {
+        self.burst_interval_ms = None;
+        self.resume();
     }
 
     /// Runs a future in the runtime of the node. It must not wait for time to pass.

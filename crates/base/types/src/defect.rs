@@ -1,6 +1,6 @@
 //! Defects that can be injected, one at a time, to check that the tests detect them.
 //!
-//! Only builds with the feature `planted-defects` support them. `tests/sim` and `make chaos-defects` use that
+//! Only builds with the feature `planted-defects` support them. `tests/sim` and `jepsen/defects` use that
 //! feature. In all other builds [`Defect::is_planted`] is `false` at compile time.
 
 #[cfg(feature = "planted-defects")]
@@ -105,6 +105,10 @@ defects! {
     FixedLease = "fixed-lease",
     /// A candidate starts a new election before a slow disk has stored the votes of the last.
     FixedElectionTimeout = "fixed-election-timeout",
+    /// Followers keep a leader for as long as its process runs, however little processor time it gets.
+    KeepStarvedLeader = "keep-starved-leader",
+    /// A follower takes its own pause for silence of the leader.
+    BlameLeaderForPause = "blame-leader-for-pause",
     /// A node waits until its log is read.
     BlockOnLog = "block-on-log",
     /// A queue confirms an acceptance before it is saved.

@@ -3,6 +3,7 @@
 mod majority;
 mod minority;
 mod partial;
+mod paused_followers;
 
 use std::fmt;
 
@@ -22,6 +23,8 @@ use crate::run::Run;
 
 /// Time for which the clients use the cluster after all nodes are back. Milliseconds.
 const AFTERMATH_MS: u64 = 1_000;
+/// Time for the first elections. Milliseconds.
+const START_MS: std::ops::Range<u64> = 1_500..3_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Scenario {
@@ -35,17 +38,13 @@ pub(crate) enum Scenario {
     Transactions,
     /// One lasting fault of links or disks that leaves a majority connected. All partitions must accept writes meanwhile.
     PartialFailures,
+    /// A leader gets 5 % of the time, in short bursts. The other nodes must replace it.
+    StarvedLeader,
+    /// Both followers of a partition are paused for longer than a lease. They must keep their leader.
+    PausedFollowers,
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 5] = [
-        Self::Crashes,
-        Self::LostMinority,
-        Self::LostMajority,
-        Self::Transactions,
-        Self::PartialFailures,
-    ];
-
     /// Whether a run of all scenarios tries this one with the seed.
     pub(crate) const fn is_tried_with(self, seed: u64) -> bool {
         match self {
@@ -54,6 +53,7 @@ impl Scenario {
             Self::LostMajority => seed.is_multiple_of(10),
             Self::Transactions => seed.is_multiple_of(25),
             Self::PartialFailures => seed.is_multiple_of(7),
+            Self::StarvedLeader | Self::PausedFollowers => seed.is_multiple_of(30),
         }
     }
 
@@ -88,6 +88,8 @@ impl Scenario {
                 return run.pass(AFTERMATH_MS);
             }
             Self::PartialFailures => return partial::play(run),
+            Self::StarvedLeader => return partial::starve_leader(run),
+            Self::PausedFollowers => return paused_followers::play(run),
             Self::LostMinority => minority::lose_disks(run, faulty_ms),
             Self::LostMajority => majority::lose_disks(run),
         }
@@ -114,6 +116,20 @@ fn crash(run: &mut Run, faulty_ms: u64) {
         run.pass_ms();
     }
     nemesis.heal_all(run);
+}
+
+/// Starts all nodes and the clients, and waits for the first elections.
+fn start_cluster(run: &mut Run) {
+    for at in 0..run.nodes.len() {
+        run.start(at);
+    }
+    run.start_clients(None);
+    let start_ms = run.rng.random_range(START_MS);
+    run.pass(start_ms);
+}
+
+fn leader_of(run: &Run, group: RaftGroupId) -> Option<usize> {
+    run.nodes.iter().position(|node| node.leads(group))
 }
 
 fn in_any_order(run: &mut Run) -> Vec<usize> {

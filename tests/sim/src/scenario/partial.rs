@@ -5,13 +5,11 @@ use flotilla_types::RaftGroupId;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
-use super::stop;
+use super::{leader_of, start_cluster, stop};
 use crate::network::{Host, LinkFault};
 use crate::node::{COORDINATOR, Node, PARTITIONS};
 use crate::run::Run;
 
-/// Time for the first elections. Milliseconds.
-const START_MS: std::ops::Range<u64> = 1_500..3_000;
 /// Maximum time from the beginning of a fault until all partitions accept writes again. Milliseconds.
 const AVAILABLE_WITHIN_MS: u64 = 30_000;
 /// Writes count only after this time, when the leases and connections from before the fault have ended. Milliseconds.
@@ -22,6 +20,8 @@ const DELAY_MS: std::ops::RangeInclusive<u64> = 400..=2_000;
 const SYNC_MS: std::ops::RangeInclusive<u64> = 400..=1_000;
 /// Time in which the others replace a leader and acknowledge records, before it resigns. Milliseconds.
 const REPLACEMENT_MS: std::ops::Range<u64> = 1_700..2_500;
+/// Interval at which a starved node runs: longer than a lease. Milliseconds.
+const BURST_INTERVAL_MS: std::ops::Range<u64> = 1_200..3_000;
 
 type Injection = fn(&mut Run, usize);
 
@@ -37,24 +37,28 @@ const FAULTS: [(&str, Injection); 8] = [
 ];
 
 pub(super) fn play(run: &mut Run) {
-    for at in 0..run.nodes.len() {
-        run.start(at);
-    }
-    run.start_clients(None);
-    let start_ms = run.rng.random_range(START_MS);
-    run.pass(start_ms);
+    let (name, inject) = FAULTS[run.seed() as usize % FAULTS.len()];
+    play_with(run, name, inject);
+}
+
+pub(super) fn starve_leader(run: &mut Run) {
+    play_with(run, "starved-node", starve);
+}
+
+fn play_with(run: &mut Run, name: &str, inject: Injection) {
+    start_cluster(run);
     let group = *PARTITIONS
         .choose(&mut run.rng)
         .expect("invariant: there are partitions");
     let victim = leader_of(run, group).unwrap_or_default();
-    let (name, inject) = FAULTS[run.seed() as usize % FAULTS.len()];
     let deadline_ms = run.time.now_ms() + AVAILABLE_WITHIN_MS;
     run.note_fault(name, deadline_ms);
     inject(run, victim);
     run.pass(SETTLING_MS);
     require_progress(run, deadline_ms);
-    for node in &run.nodes {
+    for node in &mut run.nodes {
         node.machine.set_sync_ms(0);
+        node.end_starvation();
     }
     run.network.heal();
     for at in 0..run.nodes.len() {
@@ -90,13 +94,13 @@ fn require_progress(run: &mut Run, deadline_ms: u64) {
     }
 }
 
+/// A starved leader does not count. It commits a few records in each burst, while most requests time out.
 fn has_usable_leader(run: &Run, group: RaftGroupId) -> bool {
+    let starved = run.nodes.iter().find(|node| node.is_starved());
+    let starved = starved.map(|node| node.id);
     let leader = |node: &Node| node.raft()?.confirmed_leadership(group)?.leader;
-    2 * run.nodes.iter().filter_map(leader).count() > run.nodes.len()
-}
-
-fn leader_of(run: &Run, group: RaftGroupId) -> Option<usize> {
-    run.nodes.iter().position(|node| node.leads(group))
+    let leaders = run.nodes.iter().filter_map(leader);
+    2 * leaders.filter(|leader| Some(*leader) != starved).count() > run.nodes.len()
 }
 
 /// The victim, and the other hosts.
@@ -148,6 +152,11 @@ fn slow_disks(run: &mut Run, victim: usize) {
         node.machine.set_sync_ms(sync_ms);
     }
     stop(run, victim);
+}
+
+fn starve(run: &mut Run, victim: usize) {
+    let interval_ms = run.rng.random_range(BURST_INTERVAL_MS);
+    run.nodes[victim].starve(interval_ms);
 }
 
 fn cut_outgoing(run: &mut Run, victim: usize) {

@@ -192,10 +192,13 @@ impl Timer {
         if !can_win(group, &round.responsive) {
             return None;
         }
+        let noticed_at = if Defect::BlameLeaderForPause.is_planted() {
+            round.now
+        } else {
+            round.now.max(round.caught_up_at)
+        };
         // Further pauses do not move this time, so a starved node still stands.
-        let since = *self
-            .leaderless_since
-            .get_or_insert_with(|| round.now.max(round.caught_up_at));
+        let since = *self.leaderless_since.get_or_insert(noticed_at);
         let turn = if is_needed {
             round.now
         } else {
@@ -212,6 +215,7 @@ fn leader_lost_at(group: &Group, round: &Round) -> Instant {
         None if group.is_only_voter() => return round.now,
         None => return heard_at + Duration::from_millis(group.timing.config.election_min_ms),
         Some(_) if group.is_vacated() => return round.now,
+        Some(_) if Defect::KeepStarvedLeader.is_planted() => return round.now + group.lease(),
         Some(leader) => leader,
     };
     if round.is_running(leader) && group.id != RaftGroupId::METADATA {
