@@ -1,8 +1,10 @@
 //! An ACL applies to the client that has its name in Kafka, and is listed and deleted as it was written.
 
+use std::time::Duration;
+
 use flotilla_client::{AccessQuestion, Client, ClientConfig, ErrorCode, NewTopic};
 use flotilla_harness::cluster::{Certificates, Cluster};
-use flotilla_harness::http::{HttpRequest, ask};
+use flotilla_harness::http::{HttpRequest, ask, ask_once};
 use flotilla_harness::issuer::Issuer;
 use flotilla_harness::phase::phase;
 use kafka_protocol::messages as wire;
@@ -78,7 +80,8 @@ async fn connection_with_certificate(cluster: &Cluster, holder: &str) -> Connect
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acl_applies_to_the_distinguished_name_of_a_certificate() {
-    let options = guarded_settings(&[("auth.administrators", "\"certificate:ops\"")]);
+    let administrators = "\"certificate:ops,certificate:CN=billing\"";
+    let options = guarded_settings(&[("auth.administrators", administrators)]);
     let cluster = Cluster::start_encrypted(options, &["ops", "billing"]).await;
     let operator = client_with_certificate(&cluster, "ops").await;
     create_orders(&operator).await;
@@ -119,6 +122,16 @@ async fn acl_applies_to_the_distinguished_name_of_a_certificate() {
     phase("a name that no certificate has is refused");
     let refused = create(ops, "User:CN=billing, O=Shop", DENY).await;
     assert_eq!(refused.error_code, INVALID_REQUEST);
+
+    phase("an administrator cannot be named that way");
+    let certificates = cluster.certificates();
+    let tls = certificates.client(Some("ops"));
+    let address = cluster.nodes()[0].http_address();
+    let request = HttpRequest::get("/v1/cluster");
+    let examined = ask_once(&address, Some(&tls), request, Duration::from_secs(30)).await;
+    let examined = examined.unwrap().text();
+    let finding = "`certificate:CN=billing` in auth.administrators matches nobody";
+    assert!(examined.contains(finding), "{examined}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

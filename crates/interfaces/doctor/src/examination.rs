@@ -181,9 +181,11 @@ impl Examination {
 
     fn examine_unmatched_rules(&self, findings: &mut Findings) {
         let keys = self.keys.as_ref().and_then(|keys| keys.as_deref().ok());
-        let callers = PossibleCallers::new(keys, self.nodes.as_deref().unwrap_or_default());
+        let reports = self.nodes.as_deref().unwrap_or_default();
+        let callers = PossibleCallers::new(keys, reports);
         let rules = self.rules.as_deref().unwrap_or_default();
         unmatched_rules::examine(findings, rules, &callers);
+        unmatched_rules::examine_administrators(findings, reports);
     }
 }
 

@@ -58,6 +58,65 @@ pub(crate) fn examine(findings: &mut Findings, texts: &[String], callers: &Possi
             .add(cause.severity(*is_denial), code, problem)
             .remedy(cause.advice(), "flotilla acl list");
     }
+    examine_subjects_without_name(findings, texts);
+}
+
+/// Administrators are compared by their name alone, so the forms that rules have for Kafka's names match nobody.
+pub(crate) fn examine_administrators(findings: &mut Findings, reports: &[NodeReport]) {
+    let lists = reports
+        .iter()
+        .filter_map(|report| report.settings.get("auth.administrators"));
+    let unmatched: BTreeSet<_> = lists
+        .flat_map(|list| list.split([',', '"', '[', ']', ' ']))
+        .filter(|principal| is_name_of_kafka(principal))
+        .collect();
+    for principal in unmatched {
+        let problem = format!("`{principal}` in auth.administrators matches nobody");
+        findings
+            .add(Severity::Warning, "administrator-matches-nobody", problem)
+            .remedy(
+                "write certificate:COMMON_NAME or token:CLIENT_ID, and restart the nodes",
+                "flotilla server --print-config",
+            );
+    }
+}
+
+fn is_name_of_kafka(principal: &str) -> bool {
+    match principal.split_once(':') {
+        Some(("certificate" | "token", name)) => {
+            name.starts_with("user=") || kafka_user::resembles_distinguished_name(name)
+        }
+        _ => false,
+    }
+}
+
+/// A certificate authenticates with its only common name, or else with a DNS name. Its subject does not show whether it has one.
+fn examine_subjects_without_name(findings: &mut Findings, texts: &[String]) {
+    let lacks_name = |rule: &Rule<'_>| {
+        let name = rule.principal.strip_prefix("certificate:");
+        let subject =
+            name.and_then(|name| kafka_user::from_rule_principal(PrincipalKind::Certificate, name));
+        subject.is_some_and(|subject| {
+            kafka_user::is_distinguished_name(&subject)
+                && kafka_user::common_names(&subject).count() != 1
+        })
+    };
+    let rules = texts.iter().filter_map(|text| Rule::parse(text));
+    let rules: Vec<_> = rules
+        .filter(|rule| !rule.is_denial() && lacks_name(rule))
+        .collect();
+    if let Some(listed) = first_of(rules.iter()) {
+        let problem = format!(
+            "these rules name a subject with no common name or with several, and such a certificate authenticates only if it \
+             has a DNS name: {listed}"
+        );
+        findings
+            .add(Severity::Note, "certificate-needs-dns-name", problem)
+            .remedy(
+                "if its client cannot connect, issue the certificate with a DNS name among its alternative names",
+                "flotilla acl list",
+            );
+    }
 }
 
 /// A cause that no setting and no new key can remove.
@@ -182,8 +241,8 @@ impl Cause {
                  certificate:COMMON_NAME or certificate:user=CN=NAME,O=ORGANISATION"
             }
             Self::InvalidKeyName => {
-                "replace them with rules for token:NAME or certificate:NAME, or delete each ACL with Kafka's tools and add \
-                 it again"
+                "replace them with rules for token:CLIENT_ID, token:user=SUBJECT or certificate:COMMON_NAME, or delete each ACL \
+                 with Kafka's tools and add it again"
             }
             Self::TemplateWithoutValue => {
                 "replace them with rules that spell out the name: only tokens have claims, and anonymous has no name"
@@ -191,8 +250,8 @@ impl Cause {
             Self::InvalidTopicName => "revoke them, and add rules with the right name",
             Self::AuthOff => "set auth.enabled, as docs/security.md describes",
             Self::MissingKey => {
-                "if a token or a certificate is meant, add rules for token:NAME or certificate:NAME; otherwise create the \
-                 key, or revoke them"
+                "if a token or a certificate is meant, add rules for token:CLIENT_ID, token:user=SUBJECT or \
+                 certificate:COMMON_NAME; otherwise create the key, or revoke them"
             }
             Self::NoIssuer => {
                 "set auth.issuers, or replace them with rules for the right kind of caller"
@@ -263,6 +322,17 @@ mod tests {
         };
         let rules = ["* deny-all topic:a", "key:pay all topic:a"];
         assert_eq!(severities(&rules, &callers), [Severity::Warning]);
+    }
+
+    #[test]
+    fn subject_without_a_single_common_name_is_a_note() {
+        let found = |subject: &str| {
+            let rule = format!("certificate:user={subject} consume topic:a");
+            severities(&[&rule], &PossibleCallers::default())
+        };
+        assert_eq!(found("CN=svc,CN=Users,DC=shop"), [Severity::Note]);
+        assert_eq!(found("OU=pay,O=Shop"), [Severity::Note]);
+        assert_eq!(found("CN=svc,DC=shop"), []);
     }
 
     #[test]

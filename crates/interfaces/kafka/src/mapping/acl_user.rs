@@ -21,8 +21,8 @@ pub(crate) enum UserError {
     TooLong,
     #[error(
         "no certificate has this distinguished name: write it as in RFC 2253, such as User:CN=billing,O=Shop,C=DE, with \
-         keywords in upper case, no spaces around commas, and other attributes than CN, OU, O, L, ST, C, STREET, DC and UID \
-         as OID=#HEX"
+         keywords in upper case, no quotes, no spaces around commas, a backslash before , = + < > # ; in values, and other \
+         attributes than CN, OU, O, L, ST, C, STREET, DC and UID as OID=#HEX"
     )]
     Notation,
     #[error(
@@ -46,7 +46,7 @@ pub(super) fn rule_principals(user: &str, is_denial: bool) -> Result<Vec<String>
         check_rule_principal(name)?;
         return Ok(Vec::from_iter(principal_of(user)));
     }
-    let is_certificate = kafka_user::resembles_distinguished_name(name);
+    let is_certificate = kafka_user::resembles_distinguished_name(name.trim_matches(['"', '\'']));
     if is_certificate {
         check_distinguished_name(name, is_denial)?;
     }
@@ -204,6 +204,7 @@ mod tests {
             ("Group:pay", UserError::NotAUser),
             ("User:", UserError::NotAUser),
             ("User:CN=pay, O=Shop", UserError::Notation),
+            ("User:\"CN=pay,O=Shop\"", UserError::Notation),
             ("User:CN=Pay Service", UserError::SpaceInCommonName),
             ("User:key:CN=pay", UserError::NeedlessKind),
             ("User:certificate:CN=pay", UserError::NeedlessKind),
