@@ -521,8 +521,8 @@ chaos-librdkafka:
 	@$(CACHE)/chaos-kafka/bin/pip install --quiet --disable-pip-version-check -r tests/kafka/requirements.txt
 
 .PHONY: chaos-all
-chaos-all: chaos-librdkafka ## Run chaos for 20 minutes with all workloads together (SECONDS=, CHAOS_ARGS=)
-	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),1200) CHAOS_ARGS="--workloads all $(CHAOS_ARGS)"
+chaos-all: chaos-librdkafka ## Run chaos for 15 minutes with all workloads together (SECONDS=, CHAOS_ARGS=)
+	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),900) CHAOS_ARGS="--workloads all --rate 6750 $(CHAOS_ARGS)"
 
 .PHONY: chaos-kafka
 chaos-kafka: chaos-librdkafka ## Run chaos for 30 minutes with producers and consumer groups of librdkafka (SECONDS=, CHAOS_ARGS=)
@@ -572,6 +572,11 @@ chaos-conditional: ## Run chaos for 5 minutes with 16 writers that race with con
 .PHONY: chaos-services
 chaos-services: ## Run chaos for 5 minutes with services that send each other messages, and that crash (SECONDS=, CHAOS_ARGS=)
 	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads services,groups --rate 200 --faults $(SHORT_FAULTS) $(CHAOS_ARGS)"
+
+QUEUE_FAULTS := kill,kill-leader,kill-all,pause,power-cut,isolate,client-cut,rolling-restart
+.PHONY: chaos-queues
+chaos-queues: ## Run chaos for 5 minutes with workers of a queue (SECONDS=, CHAOS_ARGS=)
+	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads queues --rate 200 --faults $(QUEUE_FAULTS) $(CHAOS_ARGS)"
 
 ZONE_FAULTS := zone-lost,disk-wiped,old-copy
 .PHONY: chaos-zones
@@ -646,7 +651,7 @@ sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in
 	@$(MAKE) sim-defects
 
 .PHONY: sim-defects
-sim-defects: sim-build ## Check that the simulation detects 39 planted defects
+sim-defects: sim-build ## Check that the simulation detects 41 planted defects
 	@$(SIM) defects $(SIM_ARGS)
 
 .PHONY: fuzz
