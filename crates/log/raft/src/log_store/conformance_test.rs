@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use flotilla_storage::{Seams, Storage, StorageConfig};
 use flotilla_types::RaftGroupId;
+use futures::StreamExt;
 use openraft::StorageError;
+use openraft::storage::RaftLogReader;
 use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
-use super::{GroupCommit, LogStore};
+use super::{Gaps, GroupCommit, LogStore, completion, wait};
 use crate::cluster_test::show_logs;
 use crate::machine::{Machine, MetadataCell, StateMachine};
 use crate::type_config::TypeConfig;
@@ -51,4 +53,15 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for Builder {
 async fn log_store_passes_the_openraft_conformance_suite() {
     show_logs();
     Suite::test_all(Builder).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entries_of_a_removed_group_cannot_be_applied() {
+    let (guard, mut store, _) = Builder.build().await.unwrap();
+    store.gaps = Gaps::Refused;
+    let (done, removed) = completion();
+    guard.storage.remove_group(RaftGroupId::METADATA, done);
+    wait(removed).await.unwrap();
+    let entries: Vec<_> = store.entries_stream(0..2).await.collect().await;
+    assert!(matches!(entries[..], [Err(_)]));
 }

@@ -177,6 +177,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     /// Reads the range in parts, so that catching up with a long log needs a limited amount of memory.
+    ///
+    /// openraft counts the whole range as applied, so the stream fails if the log ends earlier. That happens to a group that
+    /// is removed or emptied, because its state machine runs on for a moment after the shutdown.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -184,7 +187,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + Send,
     {
-        let range = self.clamp(&range);
+        let range = match (self.gaps, range.end_bound()) {
+            (Gaps::Refused, Bound::Excluded(end)) => self.clamp(&range).start..*end,
+            _ => self.clamp(&range),
+        };
         let store = self.clone();
         stream::unfold(Some(range), move |rest| {
             let store = store.clone();
