@@ -626,7 +626,7 @@ sim-build: deps
 	@.ci/timed "build of the simulation" cargo build --release --locked --manifest-path tests/sim/Cargo.toml
 
 .PHONY: sim
-sim: sim-build ## Simulate clusters with faults, from 1,500 seeds, in 15 to 20 minutes (SEEDS=, SIM_ARGS="--from 5000")
+sim: sim-build ## Simulate clusters with faults, from 1,500 seeds, in about an hour (SEEDS=, SIM_ARGS="--from 5000")
 	@mkdir -p $(CACHE)/sim
 	@$(SIM) run --seeds $(or $(SEEDS),1500) --report $(CACHE)/sim/report.html $(SIM_ARGS)
 
@@ -646,7 +646,7 @@ sim-queues: deps ## Simulate a queue with faulty workers, failing saves, crashes
 	@$(TEST_PUSH) --features flotilla-push/planted-defects -- --ignored simulation_detects_planted_defects
 
 .PHONY: sim-short
-sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in 2 minutes
+sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in about 10 minutes
 	@$(MAKE) sim SEEDS=60
 	@$(MAKE) sim-defects
 

@@ -36,7 +36,7 @@ fn join(client: &Client, subscription: Subscription) -> GroupConsumer {
     let group = GroupId::parse("billing").unwrap();
     let config = GroupConfig {
         start: OffsetSpec::Latest,
-        session_timeout: Duration::from_secs(1),
+        session_timeout: Duration::from_secs(4),
         ..GroupConfig::new(group, subscription)
     };
     client.group_consumer(config).unwrap()
