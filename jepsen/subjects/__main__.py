@@ -50,8 +50,7 @@ def run(options: argparse.Namespace, out: Path, history: History, found: list[st
         nodes.start(*NODES)
         schedule.run(options.rounds)
     finally:
-        found += nodes.crashes() + nodes.panics()
-        nodes.kill(*NODES)
+        found += nodes.close()
     statuses = schedule.clients.statuses
     counts = evidence(history) | {"deletions": statuses["DELETE", HTTPStatus.OK], "registrations without a response": statuses["POST", 0]}
     print("; ".join(f"{method} {status or 'without a response'}: {count:,}" for (method, status), count in sorted(statuses.items())))

@@ -1,10 +1,9 @@
 """A round injects each fault once under load, and ends in a disaster that loses acknowledged registrations."""
 import itertools
 import random
-import signal
 import time
 
-from benches.comparison.processes import RunError, run, wait_until
+from benches.comparison.processes import RunError, wait_until
 from jepsen.teams.client import Client
 from jepsen.teams.disasters import wait_for_next_point, wait_for_replicas
 from jepsen.teams.history import ADMINISTRATOR
@@ -22,7 +21,7 @@ LEADER_ATTEMPTS = 30
 
 class Schedule:
     def __init__(self, nodes: Nodes, history: History, seed: int) -> None:
-        key = nodes.key_file(ADMINISTRATOR).read_text()
+        key = nodes.caller(ADMINISTRATOR).key()
         self.nodes = nodes
         self.history = history
         self.admin = Client(nodes.http, key)
@@ -61,10 +60,10 @@ class Schedule:
 
     def pause(self, victims: tuple[int, ...], seconds: float) -> None:
         for node in victims:
-            self.nodes.processes[node].send_signal(signal.SIGSTOP)
+            self.nodes.node(node).pause()
         time.sleep(seconds)
         for node in victims:
-            self.nodes.processes[node].send_signal(signal.SIGCONT)
+            self.nodes.node(node).resume()
 
     def recover(self) -> None:
         """The survivor is down while the others assign their last ids."""
@@ -74,7 +73,7 @@ class Schedule:
         self.note(f"recover from node {survivor}")
         nodes.kill(survivor)
         self.lose_under_load(*lost)
-        run(nodes.binary, "recover", *nodes.settings(survivor), "--survivors", survivor, "--yes")
+        nodes.recover_from(survivor)
         nodes.start(survivor)
         nodes.start(*lost)
 

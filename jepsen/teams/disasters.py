@@ -25,10 +25,9 @@ def recover(world: World, chance: random.Random) -> str:
         with world.closed(*world.topics.values()):
             time.sleep(QUIET_SECONDS)
             wait_for_replicas(world.admin)
-            nodes.deployment.kill()
-            for number in lost:
-                nodes.node(number).wipe()
-            nodes.deployment.admin.run("recover", *nodes.node(survivor).arguments(), "--survivors", survivor, "--yes")
+            nodes.kill(*NODES)
+            nodes.wipe(*lost)
+            nodes.recover_from(survivor)
             nodes.start(survivor)
         nodes.start(*lost)
         rebalance(world)
@@ -45,9 +44,8 @@ def restore_cluster(world: World, _: random.Random) -> str:
         for _point in range(2):
             wait_for_next_point(world.admin)
         with period(world.history.delays, CLUSTER_RESTORED, ""):
-            nodes.deployment.kill()
-            for number in NODES:
-                nodes.node(number).wipe()
+            nodes.kill(*NODES)
+            nodes.wipe(*NODES)
             nodes.start(*NODES)
             nodes.command(ADMINISTRATOR, "restore", "--from", nodes.archive, "--take-over")
             for name, team in world.subscriptions.items():

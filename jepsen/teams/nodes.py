@@ -21,6 +21,7 @@ class Nodes:
         self.deployment = Deployment(binary, options, directory)
         self.http = [node.address("http") for node in self.deployment.nodes]
         self.kafka = [node.address("kafka") for node in self.deployment.nodes]
+        self.registry = [node.address("registry") for node in self.deployment.nodes]
 
     def node(self, number: int) -> Node:
         return self.deployment.nodes[number - 1]
@@ -30,6 +31,16 @@ class Nodes:
 
     def start(self, *numbers: int) -> None:
         self.deployment.start(*map(self.node, numbers))
+
+    def kill(self, *numbers: int) -> None:
+        self.deployment.kill(*map(self.node, numbers))
+
+    def wipe(self, *numbers: int) -> None:
+        for number in numbers:
+            self.node(number).wipe()
+
+    def recover_from(self, survivor: int) -> None:
+        self.deployment.admin.run("recover", *self.node(survivor).arguments(), "--survivors", survivor, "--yes")
 
     def command(self, caller: str, *arguments: object) -> str:
         return self.caller(caller).run(*arguments, "--output", "json", "--timeout", "90s", timeout=180)

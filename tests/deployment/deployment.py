@@ -75,12 +75,12 @@ class Deployment:
             node.start()
         self.wait_until_ready()
 
-    def kill(self) -> None:
-        """Kills all nodes at the same moment: none sees another one fail."""
-        for node in self.nodes:
+    def kill(self, *nodes: Node) -> None:
+        """Kills these nodes, or else all, at the same moment: none sees another one fail."""
+        for node in nodes or self.nodes:
             if node.process:
                 node.pause()
-        for node in self.nodes:
+        for node in nodes or self.nodes:
             node.kill()
 
     def add_node(self) -> Node:
