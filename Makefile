@@ -232,7 +232,7 @@ lint: lint-workspace lint-sim ## Run clippy with warnings as errors
 # tests/contracts/rust/check.py repeats this command, and uses its results.
 .PHONY: lint-workspace
 lint-workspace: deps
-	@cargo clippy --locked --workspace --all-targets -- -D warnings
+	@cargo clippy --locked --workspace --all-targets --keep-going -- -D warnings
 
 .PHONY: lint-sim
 lint-sim: deps

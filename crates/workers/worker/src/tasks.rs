@@ -134,6 +134,7 @@ mod tests {
     use super::*;
 
     async fn panics() {
+        tokio::task::yield_now().await;
         panic!("on purpose");
     }
 

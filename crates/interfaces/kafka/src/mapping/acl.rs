@@ -72,7 +72,13 @@ impl Acl {
             None if resource == "cluster" => (CLUSTER, CLUSTER_NAME.to_owned()),
             _ => return None,
         };
-        let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
+        // An escaped `*` is part of a literal name.
+        let is_prefix = resource.ends_with('*') && name != "*";
+        let prefix = if is_prefix {
+            name.strip_suffix('*')
+        } else {
+            None
+        };
         Some(Self {
             resource_type,
             name: Some(prefix.unwrap_or(&name).to_owned()),
@@ -141,6 +147,8 @@ impl Acl {
             |wanted: &Option<String>, text: &Option<String>| wanted.is_none() || wanted == text;
         let pattern = acl.name.as_deref().unwrap_or_default();
         let is_resource = match (self.pattern_type, &self.name) {
+            // The cluster is accepted under any name, so it must be found under that name.
+            (ANY | MATCH | LITERAL, _) if self.resource_type == CLUSTER => true,
             (MATCH, None) => true,
             (MATCH, Some(name)) if acl.pattern_type == PREFIXED => name.starts_with(pattern),
             (MATCH, Some(name)) => pattern == name || pattern == "*",
@@ -177,6 +185,18 @@ mod tests {
             "certificate:user=CN=billing,O=A%20B publish topic:orders",
         ] {
             assert_eq!(acl_of(rule).to_rules().unwrap(), [rule]);
+        }
+    }
+
+    #[test]
+    fn acl_is_found_by_its_own_filter() {
+        for (resource_type, name) in [(GROUP, "ksql_*"), (CLUSTER, "cluster")] {
+            let mut written = acl_of("key:billing describe topic:orders");
+            written.resource_type = resource_type;
+            written.name = Some(name.to_owned());
+            let listed = acl_of(&written.to_rules().unwrap()[0]);
+            assert_eq!(listed.pattern_type, LITERAL);
+            assert!(written.finds(&listed), "{listed:?}");
         }
     }
 

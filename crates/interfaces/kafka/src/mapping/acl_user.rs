@@ -12,8 +12,10 @@ const RULE_PREFIXES: [&str; 4] = ["key:", "token:", "certificate:", "scope:"];
 /// Why the principal of an ACL cannot be honoured.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UserError {
-    #[error("the principal must have the form User:NAME")]
+    #[error("the principal must have the form User:NAME, with one name and no spaces around it")]
     NotAUser,
+    #[error("a name cannot have a wildcard: add an ACL for each user, or one for User:*")]
+    Wildcard,
     #[error(
         "the name of the user is too long for a rule, which has {PRINCIPAL_NAME_BYTES_MAX} bytes for it: use \
          User:certificate:COMMON_NAME or User:token:CLIENT_ID"
@@ -39,7 +41,8 @@ pub(crate) enum UserError {
 /// issuer of tokens could give the rights of a key to anybody.
 pub(super) fn rule_principals(user: &str, is_denial: bool) -> Result<Vec<String>, UserError> {
     let name = user.strip_prefix(USER_PREFIX).unwrap_or_default();
-    if name.is_empty() {
+    let has_outer_space = name.trim() != name && !name.ends_with("\\ ");
+    if name.is_empty() || has_outer_space || name.contains(USER_PREFIX) {
         return Err(UserError::NotAUser);
     }
     if !is_plain_name(name) {
@@ -49,6 +52,8 @@ pub(super) fn rule_principals(user: &str, is_denial: bool) -> Result<Vec<String>
     let is_certificate = kafka_user::resembles_distinguished_name(name.trim_matches(['"', '\'']));
     if is_certificate {
         check_distinguished_name(name, is_denial)?;
+    } else if name.contains('*') {
+        return Err(UserError::Wildcard);
     }
     let mut principals = Vec::new();
     let is_key = KeyName::parse(name).is_ok();
@@ -203,6 +208,9 @@ mod tests {
         for (user, error) in [
             ("Group:pay", UserError::NotAUser),
             ("User:", UserError::NotAUser),
+            ("User: pay", UserError::NotAUser),
+            ("User:pay,User:shop", UserError::NotAUser),
+            ("User:pay*", UserError::Wildcard),
             ("User:CN=pay, O=Shop", UserError::Notation),
             ("User:\"CN=pay,O=Shop\"", UserError::Notation),
             ("User:CN=Pay Service", UserError::SpaceInCommonName),
