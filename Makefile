@@ -204,7 +204,7 @@ example-services: dev ## Run two services that exchange a message, and kill one 
 ##@ Checks
 
 .PHONY: check
-check: deps ## Check the working tree quickly: format, linters, and the tests that your changes affect (BASE=)
+check: deps test-deps ## Check the working tree quickly: format, linters, and the tests that your changes affect (BASE=)
 	@NODE_PROFILE=dev $(TIERS) check $(if $(BASE),--base $(BASE))
 
 .PHONY: verify
@@ -277,13 +277,17 @@ test-tiers: ## Test the tiers of checks, and that .ci/run compiles all changed f
 
 ##@ Tests
 
+# Before any stage of a tier, because sudo cannot ask for a password there.
+.PHONY: test-deps
+test-deps:
+	@.ci/deps curl libfaketime postgresql
+
 .PHONY: test
-test: build-tests ## Run all tests of the product (WITH_TOOLS=1 adds those of benches/ and jepsen/)
+test: test-deps build-tests ## Run all tests of the product (WITH_TOOLS=1 adds those of benches/ and jepsen/)
 	@$(TIERS) run test-rust test-docs test-crossings
 
 .PHONY: test-rust
-test-rust: build-tests ## Run the unit and integration tests, or those that a filter of nextest selects (TEST_FILTER='package(flotilla-raft)')
-	@.ci/deps curl libfaketime postgresql
+test-rust: test-deps build-tests ## Run the unit and integration tests, or those that a filter of nextest selects (TEST_FILTER='package(flotilla-raft)')
 	@$(NEXTEST) default $(TESTED) --tests --filterset "$${TEST_FILTER:-all()}"
 
 .PHONY: test-docs

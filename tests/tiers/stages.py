@@ -79,7 +79,8 @@ class StageRunner:
             stdin=subprocess.DEVNULL,
             stdout=self.output,
             stderr=subprocess.STDOUT,
-            start_new_session=True,
+            # Not a new session: Linux would give that its own share of the processors, even with idle priority.
+            process_group=0,
         )
         try:
             while (interruption := self._interruption()) is None:
