@@ -320,6 +320,11 @@ test-overload: dev ## Restart nodes that have 1,200 partitions and one core toge
 test-compaction: dev $(NODE_TARGET) ## Run the tests of compaction with 1,000,000 changes instead of 100,000 (CHANGES=)
 	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_COMPACTION_CHANGES=$(or $(CHANGES),1000000) $(INTEGRATION) log::compaction
 
+.PHONY: test-chaos-runs
+test-chaos-runs: $(NODE_TARGET) ## Test short runs of chaos with its default workloads, and that its checker notices a hidden record (needs root)
+	@.ci/deps e2fsprogs xfsprogs libfaketime postgresql
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla .ci/nextest long --workspace --lib --filterset 'package(flotilla-chaos) & test(/^tests::runs::/)'
+
 .PHONY: test-memory
 test-memory: dev $(NODE_TARGET) ## Load a node of 512 MiB with 300 readers, 32 producers and 10 searches for 10 minutes (SECONDS=, MIB=)
 	@ulimit -n 4096 && FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla FLOTILLA_TEST_MEMORY_SECONDS=$(or $(SECONDS),600) FLOTILLA_TEST_MEMORY_MIB=$(or $(MIB),512) \
