@@ -2,6 +2,17 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[path = "../../../../tests/harness/src/cluster/launcher/log.rs"]
+#[allow(
+    unreachable_pub,
+    clippy::print_stderr,
+    reason = "it belongs to the tests of clusters"
+)]
+mod log;
+#[path = "../../../../tests/harness/src/cluster/ports.rs"]
+#[allow(unreachable_pub, reason = "it belongs to the tests of clusters")]
+mod ports;
+
 use std::fs::{self, Permissions};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -13,10 +24,10 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use flotilla_harness::cluster::launcher::log;
-use flotilla_harness::cluster::{next_port, next_ports};
 use rustix::process::geteuid;
 use tempfile::TempDir;
+
+use crate::ports::{next_port, next_ports};
 
 /// Longer than anything here takes on a busy machine.
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
