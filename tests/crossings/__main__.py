@@ -46,7 +46,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("binary", type=Path, help="the program flotilla")
     parser.add_argument("--row", default="", help="only the rows whose title contains this text")
     parser.add_argument("--column", default="", help="only the columns whose title contains this text")
-    parser.add_argument("--jobs", type=int, default=4, help="columns that run at the same time")
+    parser.add_argument("--jobs", type=int, default=2, help="columns that run at the same time; some leave a node only seconds to act")
     parser.add_argument("--timeout", type=float, default=waiting.TIMEOUT_SECONDS, help="seconds to wait for each condition")
     return parser.parse_args()
 
