@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::push::delivery::{TIMEOUT, publish, start_cluster, subscription};
 use crate::support::interfaces::values;
-use crate::support::topics::{FIRST, create, name};
+use crate::support::topics::{FIRST, create, name, publish_with_ids};
 
 const REFUSED: i32 = 5;
 const SURVIVOR: NodeId = NodeId::new(1);
@@ -59,15 +59,19 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, (u64, SystemTime)> {
     found
 }
 
-/// Appends records with the values `LABEL/PARTITION/NUMBER` to each partition.
-async fn fill(client: &Client, topic: &TopicName, partitions: u32, label: &str, count: u32) {
+/// Records with the values `LABEL/PARTITION/NUMBER` for each partition.
+fn records(topic: &TopicName, partitions: u32, label: &str, count: u32) -> Vec<ProducerRecord> {
     let records = (0..partitions).flat_map(|index| {
         (0..count).map(move |number| {
             ProducerRecord::new(topic.clone(), format!("{label}/{index}/{number}"))
                 .partition(PartitionIndex::new(index))
         })
     });
-    publish(client, records.collect()).await;
+    records.collect()
+}
+
+async fn fill(client: &Client, topic: &TopicName, partitions: u32, label: &str, count: u32) {
+    publish_with_ids(client, records(topic, partitions, label, count)).await;
 }
 
 /// The nodes with the replicas of each partition.
@@ -127,7 +131,8 @@ async fn one_survivor_keeps_its_records_and_moves_positions_back() {
     let hook = subscription("hook", &single, &endpoint, &[]);
     admin.create_subscription(hook).await.unwrap();
     fill(&client, &orders, 1, "old", 20).await;
-    fill(&client, &single, 3, "old", 5).await;
+    // Without message ids, because the test checks the ids that the cluster assigns.
+    publish(&client, records(&single, 3, "old", 5)).await;
     let group = GroupId::parse("readers").unwrap();
     let read = |index| {
         (
@@ -165,7 +170,7 @@ async fn one_survivor_keeps_its_records_and_moves_positions_back() {
     cluster.node_mut(SURVIVOR).start();
     cluster.node(SURVIVOR).wait_ready(TIMEOUT).await;
     let client = cluster.client().await;
-    fill(&client, &single, 3, "new", 8).await;
+    publish(&client, records(&single, 3, "new", 8)).await;
     fill(&client, &orders, 1, "new", 1).await;
     let kept = values(&client, &orders, FIRST).await;
     assert_eq!((kept.len(), &*kept[19]), (21, "old/0/19"));
@@ -183,7 +188,7 @@ async fn one_survivor_keeps_its_records_and_moves_positions_back() {
 
     phase("the smaller cluster works, and says what has happened");
     let later = subscription("later", &orders, &endpoint, &[]);
-    admin.create_subscription(later).await.unwrap();
+    client.admin().create_subscription(later).await.unwrap();
     let address = cluster.node(SURVIVOR).client_address();
     let findings = flotilla(&["doctor", "--bootstrap", &address], "")
         .await
@@ -241,7 +246,6 @@ async fn two_survivors_continue_with_the_longest_logs() {
     for node in [1, 2] {
         cluster.node(NodeId::new(node)).wait_ready(TIMEOUT).await;
     }
-    // A write on a connection to a killed node has an unknown result.
     let client = cluster.client().await;
     fill(&client, &orders, 10, "third", 1).await;
     let recovery = client.admin().list_recoveries().await.unwrap().remove(0);

@@ -20,6 +20,7 @@ use kafka_protocol::messages::MetadataRequest;
 
 use crate::kafka::protocol::{Connection, connect_to_leader, fetch, text};
 use crate::security::access::Guarded;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -89,9 +90,9 @@ async fn replication_factors_change_during_writes() {
     let client = guarded.client(&guarded.administrator).await.unwrap();
     let (admin, orders, cache) = (client.admin(), name("orders"), name("cache"));
     let topic = NewTopic::new(orders.clone()).partitions(2);
-    admin.create_topic(topic).await.unwrap();
+    admin.create_topic_retrying(topic).await.unwrap();
     create(&client, &cache, 1, 1).await;
-    let key = admin.create_key("shop").await.unwrap();
+    let key = admin.create_key_retrying("shop").await.unwrap();
     let rules = vec!["key:shop alter topic:orders".to_owned()];
     admin.change_access_rules(rules, Vec::new()).await.unwrap();
     let key_file = tempfile::NamedTempFile::new().unwrap();

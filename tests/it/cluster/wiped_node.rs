@@ -14,6 +14,7 @@ use flotilla_harness::workload::{Writing, read_whole, write};
 use tempfile::TempDir;
 
 use crate::security::access::Guarded;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{create, name};
 
 const FIRST: NodeId = NodeId::new(1);
@@ -125,7 +126,7 @@ async fn wiped_node_is_rebuilt_only_through_a_majority_with_its_data() {
 async fn wiped_node_makes_no_claims_before_it_has_the_metadata() {
     let mut guarded = Guarded::start(3).await;
     let client = guarded.client(&guarded.administrator).await.unwrap();
-    let team = client.admin().create_key("team").await.unwrap();
+    let team = client.admin().create_key_retrying("team").await.unwrap();
     guarded.cluster.kill_all();
     let node = guarded.cluster.node_mut(FORGETFUL);
     node.wipe();

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use crate::support::interfaces::{assert_problem, place, values};
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 async fn post(node: &Node, path: &str, headers: &[(&str, &str)], body: &[u8]) -> HttpResponse {
@@ -150,7 +151,7 @@ async fn errors_are_immediate_and_name_their_cause() {
     assert_eq!(post(node, "/publish/orders", &[], &body).await.status, 200);
     let topic = NewTopic::new(name("small")).partitions(1);
     let topic = topic.config("max_record_bytes", "800000");
-    client.admin().create_topic(topic).await.unwrap();
+    client.admin().create_topic_retrying(topic).await.unwrap();
     let refused = post(node, "/publish/small", &[], &body).await;
     assert_problem(&refused, 413, "BODY_TOO_LARGE");
     let text = refused.text();

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 
 use crate::support::interfaces::{assert_problem, header, place, places, records, value, values};
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 async fn post(node: &Node, path: &str, body: impl Into<Vec<u8>>) -> HttpResponse {
@@ -40,7 +41,7 @@ fn codes(outcomes: &[Value]) -> Vec<Option<&str>> {
 
 async fn create_with(client: &Client, topic: &str, key: &str, value: &str) {
     let new = NewTopic::new(name(topic)).partitions(1).config(key, value);
-    client.admin().create_topic(new).await.unwrap();
+    client.admin().create_topic_retrying(new).await.unwrap();
 }
 
 /// Goal: the body of a request is stored unchanged as the next record, regardless of its content type.

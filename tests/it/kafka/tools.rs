@@ -22,6 +22,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use crate::kafka::protocol::{Connection, text, topic_name};
 use crate::kafka::security::{begin, plain, scram, step, write};
 use crate::security::access::Guarded;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::name;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -60,7 +61,7 @@ async fn tools_move_replicas_elect_leaders_and_describe_the_cluster() {
     let topic = NewTopic::new(name("orders"))
         .partitions(1)
         .replication_factor(2);
-    admin.create_topic(topic).await.unwrap();
+    admin.create_topic_retrying(topic).await.unwrap();
     let to = &mut Connection::open(&cluster.nodes()[0].kafka_address()).await;
     Box::pin(move_a_replica(to, &admin)).await;
     Box::pin(elect_the_preferred_leader(to, &admin)).await;
@@ -77,7 +78,7 @@ async fn users_denials_and_group_settings_keep_teams_apart() {
         .unwrap()
         .admin();
     admin
-        .create_topic(NewTopic::new(name("orders")))
+        .create_topic_retrying(NewTopic::new(name("orders")))
         .await
         .unwrap();
     let rules = [
@@ -87,8 +88,8 @@ async fn users_denials_and_group_settings_keep_teams_apart() {
     ];
     let rules = rules.map(str::to_owned).to_vec();
     admin.change_access_rules(rules, Vec::new()).await.unwrap();
-    let shop = admin.create_key("shop").await.unwrap();
-    let manager = admin.create_key("manager").await.unwrap();
+    let shop = admin.create_key_retrying("shop").await.unwrap();
+    let manager = admin.create_key_retrying("manager").await.unwrap();
     let cluster = &guarded.cluster;
     Box::pin(manage_a_user(cluster, &manager, &shop)).await;
     Box::pin(configure_a_group(cluster, &shop, &manager)).await;
@@ -98,7 +99,11 @@ async fn users_denials_and_group_settings_keep_teams_apart() {
     let as_manager = guarded.client(&manager).await.unwrap();
     let refused = as_manager.admin().create_key("bootstrap").await;
     assert_eq!(refused.unwrap_err().code(), ErrorCode::PermissionDenied);
-    as_manager.admin().create_key("another").await.unwrap();
+    as_manager
+        .admin()
+        .create_key_retrying("another")
+        .await
+        .unwrap();
 
     phase("a connection can authenticate again, but only as the same principal");
     let to = &mut plain(cluster, &manager).await.unwrap();

@@ -22,6 +22,7 @@ use super::transactional_producer::{
     COMMITTED, CONTROL, NEWEST, Producer, TIMEOUT, TRANSACTIONAL, UNCOMMITTED,
 };
 use crate::security::access::Guarded;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
@@ -448,7 +449,7 @@ async fn transactions_belong_to_their_team() {
         let changed = admin.change_access_rules(rules.to_vec(), Vec::new()).await;
         changed.unwrap();
         create(&operator, &name(&topic), 2, 1).await;
-        let key = admin.create_key(team).await.unwrap();
+        let key = admin.create_key_retrying(team).await.unwrap();
         let connection = plain(&guarded.cluster, &key).await.unwrap();
         let mut producer = Producer::new(connection, &topic, 3);
         assert_eq!(producer.init(60_000).await, 0);

@@ -12,6 +12,7 @@ use flotilla_harness::phase::phase;
 use flotilla_protocol::v1;
 
 use crate::support::raw_api::{RawNode, batch_request};
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, name};
 
 const MAX_RECORD_BYTES: usize = 1_000;
@@ -153,7 +154,7 @@ async fn bad_batches_are_refused_and_leave_no_trace() {
     let topic = name("orders");
     let limited =
         NewTopic::new(topic.clone()).config("max_record_bytes", MAX_RECORD_BYTES.to_string());
-    client.admin().create_topic(limited).await.unwrap();
+    client.admin().create_topic_retrying(limited).await.unwrap();
 
     for node in cluster.nodes() {
         let node = RawNode::of(node);

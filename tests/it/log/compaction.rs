@@ -17,6 +17,7 @@ use flotilla_harness::volume::Volume;
 use flotilla_types::limits::RECORD_BYTES_MAX;
 
 use crate::support::environment::number_from;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, name};
 
 const KEYS: u64 = 10_000;
@@ -44,7 +45,7 @@ async fn create(client: &Client, topic: &TopicName, partitions: u32) {
         .partitions(partitions)
         .config("cleanup_policy", "compact")
         .config("min_cleanable_ratio", "0");
-    client.admin().create_topic(new).await.unwrap();
+    client.admin().create_topic_retrying(new).await.unwrap();
 }
 
 async fn configure(client: &Client, topic: &TopicName, key: &str, value: impl ToString) {

@@ -11,6 +11,7 @@ use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 
 use crate::support::raw_api::RawNode;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, name};
 
 const KEPT: Duration = Duration::from_millis(1_500);
@@ -48,7 +49,7 @@ async fn expired_records_are_not_served_by_any_node() {
     let new = NewTopic::new(topic.clone())
         .replication_factor(3)
         .config("retention_ms", &kept_ms);
-    client.admin().create_topic(new).await.unwrap();
+    client.admin().create_topic_retrying(new).await.unwrap();
     let producer = client.producer(ProducerConfig::default()).unwrap();
 
     phase("write for a while, and read from every node");

@@ -13,6 +13,7 @@ use flotilla_harness::workload::{Writing, read_whole, write};
 use std::time::Duration;
 
 use crate::support::raw_api::RawNode;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 /// Timeout for retention, which checks the topics ten times per second in this test.
@@ -92,7 +93,7 @@ async fn follower_behind_the_log_start_catches_up() {
     let small = NewTopic::new(topic.clone())
         .replication_factor(3)
         .config("retention_bytes", (1 << 20).to_string());
-    client.admin().create_topic(small).await.unwrap();
+    client.admin().create_topic_retrying(small).await.unwrap();
     fill(&client, &topic, 1, (10, 100)).await;
 
     let follower = some_follower(&cluster, &client, &topic).await;

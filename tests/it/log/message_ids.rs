@@ -15,6 +15,7 @@ use flotilla_harness::replicas::wait_for_leader;
 use futures::future::join_all;
 
 use crate::support::raw_api::RawNode;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -147,7 +148,7 @@ async fn message_id_expires_after_the_deduplication_window() {
     let (short, never) = (name("short"), name("never"));
     for (topic, window) in [(&short, "1000"), (&never, "0")] {
         let new = NewTopic::new(topic.clone()).config("deduplication_window_ms", window);
-        client.admin().create_topic(new).await.unwrap();
+        client.admin().create_topic_retrying(new).await.unwrap();
     }
     let one = ids(1);
     assert!(!publish(&client, &short, &one).await[0].duplicate);
@@ -171,7 +172,7 @@ async fn refused_record_does_not_affect_the_others() {
     let client = cluster.client().await;
     let topic = name("orders");
     let new = NewTopic::new(topic.clone()).config("max_record_bytes", "100");
-    client.admin().create_topic(new).await.unwrap();
+    client.admin().create_topic_retrying(new).await.unwrap();
     let sized = |bytes: usize, id: &str| {
         let record = ProducerRecord::new(topic.clone(), vec![b'x'; bytes]).key("k");
         Publication::new(record).message_id(id)

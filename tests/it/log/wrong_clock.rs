@@ -10,6 +10,7 @@ use flotilla_harness::phase::phase;
 use flotilla_harness::workload::{Writing, read_whole, write};
 
 use crate::support::faketime::set_clock;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{create, name};
 
 const WRONG: NodeId = NodeId::new(3);
@@ -46,7 +47,7 @@ async fn a_wrong_clock_deletes_nothing() {
         config: [("retention_ms".to_owned(), DAY_MS.to_owned())].into(),
         ..NewTopic::new(topic.clone()).partitions(3)
     };
-    client.admin().create_topic(new).await.unwrap();
+    client.admin().create_topic_retrying(new).await.unwrap();
     let writing = Writing {
         topic: topic.clone(),
         producer: 1,

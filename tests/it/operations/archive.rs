@@ -21,6 +21,7 @@ use tempfile::TempDir;
 
 use super::backup::{run, write};
 use crate::push::delivery::{QUICK, publish, read, subscription, text, wait_for_state};
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -228,7 +229,7 @@ async fn tiered_topic_is_read_from_the_archive() {
     let client = &cluster.client().await;
     client
         .admin()
-        .create_topic(NewTopic::new(orders.clone()))
+        .create_topic_retrying(NewTopic::new(orders.clone()))
         .await
         .unwrap();
     write(

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::kafka::protocol::Connection;
-use crate::support::topics::{FIRST, create, name};
+use crate::support::topics::{FIRST, create, name, publish_with_ids};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const THIRD: NodeId = NodeId::new(3);
@@ -61,14 +61,8 @@ async fn replica_that_lacks_few_large_entries_is_not_healthy() {
     phase("node 3 misses twelve entries");
     cluster.node_mut(THIRD).stop().await;
     for _ in 0..12 {
-        publish(
-            &client,
-            ProducerRecord::new(
-                topic.clone(),
-                rand::random_iter().take(512 << 10).collect::<Vec<u8>>(),
-            ),
-        )
-        .await;
+        let value: Vec<u8> = rand::random_iter().take(512 << 10).collect();
+        publish_with_ids(&client, vec![ProducerRecord::new(topic.clone(), value)]).await;
     }
     let refused = command(&cluster, "cluster can-stop 2").await;
     assert!(

@@ -19,6 +19,7 @@ use tempfile::TempDir;
 use crate::security::access::Guarded;
 use crate::services::fixtures::{TIMEOUT, kind};
 use crate::support::faketime::set_clock;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 const TOPIC: &str = "integrations.weather.data";
@@ -316,7 +317,11 @@ async fn support_bundle_contains_no_secrets() {
             && text.contains("flotilla_storage_disk_bytes")
     );
 
-    let key = client.admin().create_key("stranger").await.unwrap();
+    let key = client
+        .admin()
+        .create_key_retrying("stranger")
+        .await
+        .unwrap();
     let http = guarded.cluster.nodes()[0].http_address();
     for (key, status) in [(&key, 403), (&guarded.administrator, 200)] {
         let request =

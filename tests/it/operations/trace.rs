@@ -19,6 +19,7 @@ use crate::push::delivery::{
 };
 use crate::security::access::Guarded;
 use crate::support::interfaces::assert_problem;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 const ID: &str = "payment-17";
@@ -103,6 +104,7 @@ async fn trace_lists_all_steps_of_a_message() {
     wait_until_recorded(&client, &topic).await;
     let first = delivering_node(&client, "billing").await;
     cluster.node_mut(first).kill();
+    let client = cluster.client_after_failover().await;
 
     phase(format_args!(
         "node {first} was killed: another one redrives the message"
@@ -237,7 +239,7 @@ async fn trace_applies_access_rules() {
     wait_for(&administrator, &message, DeliveryState::Waiting).await;
 
     phase("a caller without rights finds nothing");
-    let key = admin.create_key("support").await.unwrap();
+    let key = admin.create_key_retrying("support").await.unwrap();
     let support = until("the key counts", TIMEOUT, async || {
         guarded.client(&key).await.ok()
     })

@@ -54,6 +54,7 @@ pub(crate) fn subscription(
     new
 }
 
+/// Publishes without message ids, so an unknown result fails the test. After a kill, use `publish_with_ids`.
 pub(crate) async fn publish(client: &Client, records: Vec<ProducerRecord>) {
     let publications = records.into_iter().map(Publication::new).collect();
     for outcome in client.publish(publications).await {

@@ -15,6 +15,7 @@ use futures::future::join_all;
 
 use crate::push::delivery::{TIMEOUT, read, text};
 use crate::security::access::Guarded;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::name;
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -221,7 +222,7 @@ async fn teams_redrive_only_their_own_failed_messages() {
     ] {
         let rules = vec![format!("key:{team} {right}")];
         admin.change_access_rules(rules, Vec::new()).await.unwrap();
-        keys.insert(team, admin.create_key(team).await.unwrap());
+        keys.insert(team, admin.create_key_retrying(team).await.unwrap());
     }
     let address = guarded.cluster.nodes()[0].http_address();
     let ask = async |team: &str, request: HttpRequest| -> HttpResponse {
@@ -322,7 +323,7 @@ async fn teams_redrive_only_their_own_failed_messages() {
 
 async fn create_without_delay(client: &Client, topic: &TopicName) {
     let new = NewTopic::new(topic.clone()).config("scheduled_delay_min_ms", "0");
-    client.admin().create_topic(new).await.unwrap();
+    client.admin().create_topic_retrying(new).await.unwrap();
 }
 
 /// The number is the value, and determines the message id.

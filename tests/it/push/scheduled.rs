@@ -14,6 +14,7 @@ use flotilla_harness::phase::phase;
 use futures::StreamExt;
 
 use crate::push::delivery::{TIMEOUT, read, text};
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{create, name};
 
 fn message(topic: &TopicName, text: impl Into<String>) -> Publication {
@@ -23,7 +24,7 @@ fn message(topic: &TopicName, text: impl Into<String>) -> Publication {
 async fn create_without_delay(client: &Client, topic: &TopicName, partitions: u32) {
     let new = NewTopic::new(topic.clone()).partitions(partitions);
     let new = new.config("scheduled_delay_min_ms", "0");
-    client.admin().create_topic(new).await.unwrap();
+    client.admin().create_topic_retrying(new).await.unwrap();
 }
 
 async fn schedule(client: &Client, message: Publication, delay_ms: u64) -> Scheduled {

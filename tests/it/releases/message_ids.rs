@@ -30,10 +30,7 @@ async fn rolling_upgrade_keeps_the_id_of_a_message_in_retry() {
     let config = [&QUICK[..], &[("max_attempts", "1000")]].concat();
     let new = subscription("billing", &topic, &endpoint, &config);
     client.admin().create_subscription(new).await.unwrap();
-    let send = async |text: &'static str| {
-        publish(&client, vec![ProducerRecord::new(topic.clone(), text)]).await
-    };
-    send("early").await;
+    publish(&client, vec![ProducerRecord::new(topic.clone(), "early")]).await;
     until("it is retried", TIMEOUT, async || {
         (endpoint.received_count() > 1).then_some(())
     })
@@ -44,8 +41,9 @@ async fn rolling_upgrade_keeps_the_id_of_a_message_in_retry() {
     cluster.node_mut(id).stop().await;
     cluster.node_mut(id).use_binary(flotilla_binary());
     cluster.start_all().await;
+    let client = cluster.client_after_failover().await;
     until("a new message has a suffix", TIMEOUT, async || {
-        send("late").await;
+        publish(&client, vec![ProducerRecord::new(topic.clone(), "late")]).await;
         let mut received = endpoint.received().into_iter();
         received.find(|request| request.header("x-kb-messageid").split('/').count() == 4)
     })

@@ -14,7 +14,8 @@ use flotilla_harness::text::{TextConnection, publication};
 use tempfile::TempDir;
 
 use crate::support::interfaces::{assert_problem, values};
-use crate::support::topics::{FIRST, name};
+use crate::support::retries::AdminRetries;
+use crate::support::topics::{FIRST, name, publish_with_ids};
 
 /// Timeout for a change to reach all nodes.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -147,9 +148,9 @@ async fn integration_can_publish_only_to_its_own_topic() {
     let admin = administrator.admin();
     for topic in [OWN, OTHER] {
         let topic = NewTopic::new(name(topic)).partitions(1);
-        admin.create_topic(topic).await.unwrap();
+        admin.create_topic_retrying(topic).await.unwrap();
     }
-    let weather = admin.create_key("weather").await.unwrap();
+    let weather = admin.create_key_retrying("weather").await.unwrap();
     let mine = "key:* publish topic:integrations.{name}.data".to_owned();
 
     phase("nothing is allowed that no rule allows");
@@ -216,7 +217,7 @@ async fn integration_can_publish_only_to_its_own_topic() {
     assert!(values(&administrator, &name(OTHER), FIRST).await.is_empty());
 
     phase("its key is deleted");
-    admin.delete_key("weather").await.unwrap();
+    admin.delete_key_retrying("weather").await.unwrap();
     for number in 0..3 {
         until_refused(&guarded, number, &weather).await;
     }
@@ -231,8 +232,8 @@ async fn limited_caller_keeps_to_its_rights() {
         .await
         .unwrap()
         .admin();
-    admin.create_key("deploy").await.unwrap();
-    let key = admin.create_key("team").await.unwrap();
+    admin.create_key_retrying("deploy").await.unwrap();
+    let key = admin.create_key_retrying("team").await.unwrap();
     let rules = [
         "alter access".to_owned(),
         format!("all topic:{OWN}"),
@@ -242,7 +243,7 @@ async fn limited_caller_keeps_to_its_rights() {
     admin.change_access_rules(rules, Vec::new()).await.unwrap();
     for topic in [OWN, OTHER] {
         admin
-            .create_topic(NewTopic::new(name(topic)))
+            .create_topic_retrying(NewTopic::new(name(topic)))
             .await
             .unwrap();
     }
@@ -277,17 +278,18 @@ async fn fetch_ends_when_access_is_revoked() {
     let administrator = guarded.client(&guarded.administrator).await.unwrap();
     let admin = administrator.admin();
     let topic = NewTopic::new(name(OWN)).partitions(1).replication_factor(3);
-    admin.create_topic(topic).await.unwrap();
+    admin.create_topic_retrying(topic).await.unwrap();
     let rule = || vec![format!("key:* consume topic:{OWN}")];
+    let records = || vec![ProducerRecord::new(name(OWN), "over gRPC")];
     for loss in ["its rule", "its key"] {
         phase(format_args!("the reader loses {loss}"));
         admin.change_access_rules(rule(), Vec::new()).await.unwrap();
-        let key = admin.create_key("reader").await.unwrap();
+        let key = admin.create_key_retrying("reader").await.unwrap();
         let mut consumer = until("the reader reads", TIMEOUT, async || {
             let client = guarded.client(&key).await.ok()?;
             let mut consumer = client.consumer(ConsumerConfig::default()).ok()?;
             consumer.assign(&name(OWN), FIRST, OffsetSpec::Earliest);
-            publish(&administrator, OWN).await.unwrap();
+            publish_with_ids(&administrator, records()).await;
             consumer.poll(1_000).await.ok().map(|_| consumer)
         })
         .await;
@@ -297,18 +299,18 @@ async fn fetch_ends_when_access_is_revoked() {
                 ErrorCode::PermissionDenied
             }
             _ => {
-                admin.delete_key("reader").await.unwrap();
+                admin.delete_key_retrying("reader").await.unwrap();
                 ErrorCode::Unauthenticated
             }
         };
         let refused = until("the reader is refused", TIMEOUT, async || {
-            publish(&administrator, OWN).await.unwrap();
+            publish_with_ids(&administrator, records()).await;
             consumer.poll(1_000).await.err()
         })
         .await;
         assert_eq!(refused.code(), expected, "{refused}");
         // The next round creates a key with the same name.
-        let _ = admin.delete_key("reader").await;
+        let _ = admin.delete_key_retrying("reader").await;
     }
 }
 

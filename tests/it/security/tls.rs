@@ -19,6 +19,7 @@ use tokio::join;
 use tokio::sync::watch;
 
 use crate::support::interfaces::{assert_problem, values};
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, create, name};
 
 /// Longer than any step of these tests takes on a busy machine.
@@ -177,7 +178,7 @@ async fn client_certificate_determines_the_principal() {
     for topic in ["billing.data", "other.data"] {
         let topic = NewTopic::new(name(topic)).partitions(1);
         admin
-            .create_topic(topic.replication_factor(3))
+            .create_topic_retrying(topic.replication_factor(3))
             .await
             .unwrap();
     }

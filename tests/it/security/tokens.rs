@@ -15,6 +15,7 @@ use flotilla_harness::text::{TextConnection, publication};
 use tempfile::TempDir;
 
 use crate::support::interfaces::{assert_problem, values};
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{FIRST, name};
 
 /// Timeout for a change to reach all nodes.
@@ -71,7 +72,7 @@ async fn token_grants_access_only_to_its_own_topic() {
         let topic = NewTopic::new(name(topic))
             .partitions(1)
             .replication_factor(3);
-        admin.create_topic(topic).await.unwrap();
+        admin.create_topic_retrying(topic).await.unwrap();
     }
     let rules = ["publish", "describe"]
         .map(|action| format!("token:* {action} topic:integrations.{{claim:client_id}}.data"));

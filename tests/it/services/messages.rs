@@ -19,6 +19,7 @@ use tokio::sync::watch;
 
 use crate::security::access::Guarded;
 use crate::services::fixtures::{Scripted, Seen, TIMEOUT, config, id, kind, message, started};
+use crate::support::retries::AdminRetries;
 
 async fn wait_for_inbox(
     broker: &Broker,
@@ -318,7 +319,7 @@ async fn the_sender_of_a_message_is_authorized() {
     let seen = Seen::default();
     let start = async |name| {
         let credentials =
-            Some(Credentials::bearer(&admin.create_key(name).await.unwrap()).unwrap());
+            Some(Credentials::bearer(&admin.create_key_retrying(name).await.unwrap()).unwrap());
         let mut settings = Config::default();
         settings.cluster = Some(ClientConfig {
             credentials,

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use crate::security::access::Guarded;
 use crate::services::fixtures::{TIMEOUT, kind};
 use crate::support::interfaces::assert_problem;
+use crate::support::retries::AdminRetries;
 
 fn instance(service: &str, id: &str, version: &str) -> NewInstance {
     NewInstance::new(kind(service), version).id(InstanceId::parse(id).unwrap())
@@ -255,7 +256,7 @@ async fn access_rules_apply_to_services() {
         .change_access_rules(vec![rule], Vec::new())
         .await
         .unwrap();
-    let key = operator.admin().create_key("auth").await.unwrap();
+    let key = operator.admin().create_key_retrying("auth").await.unwrap();
     let registry = guarded.client(&key).await.unwrap().services();
     let _other = operator
         .services()

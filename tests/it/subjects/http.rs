@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::push::delivery::TIMEOUT;
 use crate::security::access::Guarded;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{create, name};
 
 const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"amount","type":"int"}]}"#;
@@ -237,7 +238,11 @@ async fn schema_that_one_caller_has_used_stays_hidden_from_another() {
     let operator = guarded.client(&guarded.administrator).await.unwrap();
     create(&operator, &name("orders"), 1, 1).await;
     register(&operator, "payroll-value", ORDER).await;
-    let reader = operator.admin().create_key("reader").await.unwrap();
+    let reader = operator
+        .admin()
+        .create_key_retrying("reader")
+        .await
+        .unwrap();
     let rules = vec!["key:reader consume topic:orders".to_owned()];
     operator
         .admin()

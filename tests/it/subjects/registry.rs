@@ -15,6 +15,7 @@ use futures::future::join_all;
 use tempfile::TempDir;
 
 use crate::security::access::Guarded;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::{create, name};
 
 /// A record with one field of this type.
@@ -330,7 +331,7 @@ async fn rights_to_subjects_follow_the_topic() {
             .change_access_rules(rules, Vec::new())
             .await
             .unwrap();
-        let key = admin.admin().create_key(key).await.unwrap();
+        let key = admin.admin().create_key_retrying(key).await.unwrap();
         guarded.client(&key).await.unwrap()
     };
     let producer = with_rule("producer", "publish topic:orders").await;
@@ -409,7 +410,7 @@ async fn rights_to_subjects_follow_the_topic() {
 
     phase("in a topic that validates, it only finds the existing versions");
     let topic = NewTopic::new(name("orders")).config("key_validation", "id");
-    admin.admin().create_topic(topic).await.unwrap();
+    admin.admin().create_topic_retrying(topic).await.unwrap();
     register(&producer, "orders-key", order("int"))
         .await
         .unwrap();

@@ -9,6 +9,7 @@ use flotilla_harness::phase::phase;
 use tempfile::TempDir;
 
 use super::registry::{delete, order, register};
+use crate::support::retries::AdminRetries;
 use crate::support::topics::name;
 
 fn framed(id: u32, body: &[u8]) -> Vec<u8> {
@@ -43,7 +44,7 @@ async fn topic_accepts_only_records_of_its_subjects() {
     let topic = NewTopic::new(name("orders"))
         .config("key_validation", "id")
         .config("value_validation", "full");
-    client.admin().create_topic(topic).await.unwrap();
+    client.admin().create_topic_retrying(topic).await.unwrap();
     let key = register(&client, "orders-key", order("string"))
         .await
         .unwrap()

@@ -4,4 +4,5 @@ pub(crate) mod environment;
 pub(crate) mod faketime;
 pub(crate) mod interfaces;
 pub(crate) mod raw_api;
+pub(crate) mod retries;
 pub(crate) mod topics;

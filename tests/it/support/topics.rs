@@ -1,6 +1,10 @@
 //! Helper functions for topics in tests.
 
-use flotilla_client::{Client, NewTopic, PartitionIndex, TopicDescription, TopicName};
+use flotilla_client::{
+    Client, NewTopic, PartitionIndex, ProducerRecord, Publication, TopicDescription, TopicName,
+};
+
+use crate::support::retries::AdminRetries;
 
 pub(crate) const FIRST: PartitionIndex = PartitionIndex::new(0);
 
@@ -18,5 +22,17 @@ pub(crate) async fn create(
     let topic = NewTopic::new(name.clone())
         .partitions(partitions)
         .replication_factor(replication_factor);
-    client.admin().create_topic(topic).await.unwrap()
+    client.admin().create_topic_retrying(topic).await.unwrap()
+}
+
+/// Publishes each record with a random message id, so that the client retries after a kill or an election. The id adds a
+/// header, and determines the partition of a record that has neither a key nor a partition.
+pub(crate) async fn publish_with_ids(client: &Client, records: Vec<ProducerRecord>) {
+    let publications = records
+        .into_iter()
+        .map(|record| Publication::new(record).message_id(rand::random::<u128>().to_string()))
+        .collect();
+    for outcome in client.publish(publications).await {
+        outcome.unwrap();
+    }
 }

@@ -10,6 +10,7 @@ use flotilla_protocol::v1;
 use flotilla_protocol::v1::manifests_client::ManifestsClient;
 
 use crate::support::raw_api::RawNode;
+use crate::support::retries::AdminRetries;
 use crate::support::topics::name;
 
 const ORDER: &str = r#"{"type":"object","properties":{"id":{"type":"string"}}}"#;
@@ -136,7 +137,7 @@ async fn manifest_checks_its_etag_and_cluster() {
 
     phase("somebody else creates a topic");
     let theirs = NewTopic::new(name("theirs"));
-    admin.create_topic(theirs).await.unwrap();
+    admin.create_topic_retrying(theirs).await.unwrap();
     let ours = manifest(&[spec("ours")]);
     let stale = ApplyOptions {
         prune: true,

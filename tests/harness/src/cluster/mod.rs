@@ -219,6 +219,19 @@ impl Cluster {
             .expect("a client connects")
     }
 
+    /// A client for changes of metadata that cannot be retried, after a node has ended. It has no connection to the
+    /// ended process, and a running node leads the metadata.
+    pub async fn client_after_failover(&self) -> Client {
+        let client = self.client().await;
+        until("the metadata has a leader", READY_TIMEOUT, async || {
+            let cluster = client.admin().describe_cluster().await.ok()?;
+            let leader = cluster.metadata_leader?;
+            self.node(leader.node).is_running().then_some(())
+        })
+        .await;
+        client
+    }
+
     /// The configuration for clients of this cluster.
     pub fn client_config(&self) -> ClientConfig {
         ClientConfig {
