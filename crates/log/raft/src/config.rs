@@ -24,9 +24,9 @@ pub struct RaftConfig {
     /// The first timeout of a replication request, and the time after which a leader whose entries are not committed resigns.
     /// Both double when they expire. Milliseconds; default 5,000.
     pub replication_timeout_ms: u64,
-    /// Interval at which changed state is passed to storage. Milliseconds; default 1,000.
+    /// Interval at which changed state is passed to storage, unless it is large. Milliseconds; default 1,000.
     pub save_interval_ms: u64,
-    /// Number of log entries of the metadata group or a coordinator after which they are replaced by a snapshot.
+    /// Minimum number of log entries of the metadata group or a coordinator after which they are replaced by a snapshot.
     /// Default 1,000.
     pub image_entries: u64,
     /// How long a group must have no activity before its timers are stopped. Milliseconds; default 250. `None`

@@ -9,6 +9,7 @@ use flotilla_types::{LogIndex, Offset, Term, Timestamp};
 
 use super::aborts::Aborts;
 use super::partition::Published;
+use super::save_budget::SaveBudget;
 use crate::rows::{Image, IndexRow};
 use crate::type_config::{RaftLogId, StoredMembership};
 
@@ -28,6 +29,7 @@ pub(super) struct Inner {
     /// Base offset and log index of the latest batches, in order.
     pub(super) tail: VecDeque<(Offset, LogIndex)>,
     pub(super) unsaved: Unsaved,
+    pub(super) save_budget: SaveBudget,
     /// The checkpoint that a follower receives instead of purged entries.
     pub(super) snapshot: Option<LogIndex>,
     /// The offset of the first record that this replica has. It is greater than the log start offset after the
@@ -47,7 +49,6 @@ pub(super) struct Unsaved {
     pub(super) rejected: Vec<LogIndex>,
     pub(super) aborted: Vec<AbortedTransaction>,
     pub(super) boundaries: Vec<LogIndex>,
-    pub(super) entry_bytes: u64,
     pub(super) dirty: bool,
 }
 

@@ -9,6 +9,7 @@ mod applied;
 mod opening;
 mod partition;
 mod replay;
+mod save_budget;
 mod small;
 
 use std::io;

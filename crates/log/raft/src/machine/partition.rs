@@ -20,6 +20,7 @@ use super::applied::{Inner, Unsaved};
 use super::opening::{
     checkpoint_of_purged, finish_installation, load_rejected, load_rewritten, require_log,
 };
+use super::save_budget::SaveBudget;
 use super::{read_row, stored_membership};
 use crate::archive::Archive;
 use crate::blocking::blocking;
@@ -31,9 +32,6 @@ use crate::rows::{
     rejected_key, rewritten_key, rewritten_keys_before,
 };
 use crate::type_config::{Payload, RaftLogId, Reply, StoredMembership};
-
-/// Rows are saved when this many bytes of entries have been applied since the last save.
-const SAVE_INTERVAL_BYTES: u64 = 8 << 20;
 
 /// The state that readers see. All of it is committed and applied on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,6 +148,7 @@ impl PartitionCell {
             state,
             tail: VecDeque::new(),
             unsaved: Unsaved::default(),
+            save_budget: SaveBudget::after_image(image.state.len()),
             snapshot,
             available_from: available_from.unwrap_or(Offset::ZERO),
         };
@@ -330,7 +329,7 @@ impl PartitionCell {
             Payload::Normal(command) => {
                 let (timestamp, decoded) =
                     PartitionCommand::decode(&command.0).map_err(io::Error::other)?;
-                inner.unsaved.entry_bytes += command.0.len() as u64;
+                inner.save_budget.add_entry(command.0.len());
                 let index = LogIndex::new(id.index);
                 Ok(Reply::Partition(
                     inner.apply_command(index, &decoded, timestamp),
@@ -342,10 +341,9 @@ impl PartitionCell {
     pub(super) fn publish(&self) {
         let (published, boundaries, save) = {
             let mut inner = self.inner.write();
-            let unsaved = &mut inner.unsaved;
-            let save =
-                unsaved.entry_bytes >= SAVE_INTERVAL_BYTES || !unsaved.checkpoints.is_empty();
-            let boundaries = std::mem::take(&mut unsaved.boundaries);
+            let save = inner.save_budget.allows_save_between_rounds()
+                || !inner.unsaved.checkpoints.is_empty();
+            let boundaries = std::mem::take(&mut inner.unsaved.boundaries);
             (inner.published(), boundaries, save)
         };
         self.published.send_if_modified(|current| {
@@ -364,6 +362,21 @@ impl PartitionCell {
             self.log.allow_sealing(applied, &boundaries);
         }
         if save {
+            self.save();
+        }
+    }
+
+    /// Called in each round of maintenance. Saves a changed state if its [`SaveBudget`] allows that.
+    pub(crate) fn save_if_due(&self) {
+        let is_due = {
+            let mut inner = self.inner.write();
+            if !inner.unsaved.dirty {
+                return;
+            }
+            inner.save_budget.add_round();
+            inner.save_budget.allows_save()
+        };
+        if is_due {
             self.save();
         }
     }
@@ -387,7 +400,9 @@ impl PartitionCell {
         }
         let (image, unsaved) = {
             let mut inner = self.inner.write();
-            (inner.image(), std::mem::take(&mut inner.unsaved))
+            let image = inner.image();
+            inner.save_budget = SaveBudget::after_image(image.state.len());
+            (image, std::mem::take(&mut inner.unsaved))
         };
         let after = image.applied.map(|id| LogIndex::new(id.index));
         let mut rows = vec![put(APPLIED.to_vec(), image.encode())];
@@ -495,6 +510,7 @@ impl PartitionCell {
             inner.rewritten.clear();
             inner.tail.clear();
             inner.unsaved = Unsaved::default();
+            inner.save_budget = SaveBudget::after_image(image.state.len());
             inner.snapshot = Some(index);
             *self.oldest_kept.lock() = None;
         }

@@ -16,6 +16,9 @@ use crate::log_store::{completion, wait};
 use crate::rows::{APPLIED, Image};
 use crate::type_config::{Payload, RaftLogId, Reply, StoredMembership};
 
+/// A large image waits for one entry per this many of its bytes, so that the cost of an entry does not grow with the state.
+const IMAGE_BYTES_PER_ENTRY: u64 = 1 << 10;
+
 /// The functions that this module needs of such a state machine.
 pub(crate) trait SmallState: Clone + Default + Send + 'static {
     /// The state that is published after each run of applied entries. It must be cheap to create if there are many
@@ -153,12 +156,14 @@ impl<S: SmallState> SmallCell<S> {
     }
 
     /// The entry up to which an image should replace the log, if at least `entries` were applied since the last
-    /// image.
+    /// image. A large image needs more.
     pub(crate) fn image_due(&self, entries: u64) -> Option<LogIndex> {
         let inner = self.inner.lock();
         let imaged = inner.image.as_ref().and_then(|image| image.applied);
         let index = |id: Option<RaftLogId>| id.map_or(0, |id| id.index);
         let applied = index(inner.applied);
+        let image_bytes = inner.image.as_ref().map_or(0, |image| image.state.len());
+        let entries = entries.max(image_bytes as u64 / IMAGE_BYTES_PER_ENTRY);
         let is_due = applied.saturating_sub(index(imaged)) >= entries;
         is_due.then(|| LogIndex::new(applied))
     }

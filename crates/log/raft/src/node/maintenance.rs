@@ -84,7 +84,7 @@ impl RaftNode {
                 Replica::Metadata(metadata) => metadata.cell().image_due(image_entries),
                 Replica::Coordinator(coordinator) => coordinator.cell().image_due(image_entries),
                 Replica::Partition(partition) => {
-                    partition.cell().save();
+                    partition.cell().save_if_due();
                     partition.purge_due()
                 }
             };

@@ -206,11 +206,7 @@ async fn last_row_before(
     let mut last = None;
     while low < high {
         let middle = low.advance(high.distance_from(low) / 2);
-        let row = match cell.unsaved_row(middle) {
-            Some(row) => Some(row),
-            None => stored_row(log, middle).await.map_err(ReadError::Storage)?,
-        };
-        match row {
+        match index_row(log, cell, middle).await? {
             Some(row) if row.appended_at >= oldest => high = middle,
             row => {
                 last = row.or(last);
@@ -403,6 +399,18 @@ fn first_unpurged(log: &GroupLog) -> LogIndex {
     last_purged.map_or(LogIndex::new(0), |id| id.index.next())
 }
 
+/// The row at or before the offset, saved or not.
+async fn index_row(
+    log: &GroupLog,
+    cell: &PartitionCell,
+    offset: Offset,
+) -> Result<Option<IndexRow>, ReadError> {
+    match cell.unsaved_row(offset) {
+        Some(row) => Ok(Some(row)),
+        None => stored_row(log, offset).await.map_err(ReadError::Storage),
+    }
+}
+
 async fn stored_row(log: &GroupLog, offset: Offset) -> io::Result<Option<IndexRow>> {
     let log = log.clone();
     let row = blocking(move || {
@@ -424,7 +432,6 @@ async fn start_for(
     timestamp: Timestamp,
     published: Published,
 ) -> Result<Offset, ReadError> {
-    cell.save();
     let compacted = cell.compacted_older_than(timestamp);
     if cell.place_of(compacted).is_some() {
         return Ok(compacted.max(published.log_start));
@@ -436,8 +443,7 @@ async fn start_for(
     let mut start = low;
     while high.distance_from(low) > 1 {
         let middle = low.advance(high.distance_from(low) / 2);
-        let row = stored_row(log, middle).await.map_err(ReadError::Storage)?;
-        match row {
+        match index_row(log, cell, middle).await? {
             Some(row) if row.max_timestamp >= timestamp => high = middle,
             Some(row) => {
                 start = row.base_offset;
