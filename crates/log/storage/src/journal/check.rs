@@ -5,6 +5,7 @@
 //! the index of the file is used instead, and the damage disappears with the file.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use flotilla_types::RaftGroupId;
@@ -19,13 +20,13 @@ use super::scan::Scan;
 use super::table::FileState;
 use crate::error::{FileError, StorageError};
 
-/// Progress of the check of all full files.
-#[derive(Debug, Default)]
+/// Progress of the check of the files that were full when it began.
+#[derive(Debug)]
 pub(crate) struct FileCheck {
     /// The current file.
     open: Option<OpenCheck>,
-    /// The last file that was checked completely.
-    done: Option<FileSequence>,
+    /// The sequence numbers of the files that are not checked completely.
+    unchecked: Range<u32>,
     buffer: Vec<u8>,
 }
 
@@ -41,7 +42,29 @@ enum InvalidWrite {
     Io(FileError),
 }
 
+impl FileCheck {
+    pub(crate) const fn next_file(&self) -> u32 {
+        self.unchecked.start
+    }
+
+    fn finish(&mut self, file: FileSequence) {
+        self.unchecked.start = file.get() + 1;
+    }
+}
+
 impl Journal {
+    /// Begins to check the files that are full now, from the sequence number `first_file` on.
+    pub(crate) fn begin_check(&self, first_file: u32) -> FileCheck {
+        let files = self.shared.files.lock();
+        let full = files.iter().filter(|file| file.is_full);
+        let end = full.map(|file| file.handle.sequence.get() + 1).max();
+        FileCheck {
+            open: None,
+            unchecked: first_file..end.unwrap_or(first_file),
+            buffer: Vec::new(),
+        }
+    }
+
     /// Checks the next write of the full files, oldest first. Returns its bytes, or `None` when all files are
     /// checked. Damage is reported as a failure. Waits for the disk.
     pub(crate) fn check_next(&self, check: &mut FileCheck) -> Result<Option<u64>, StorageError> {
@@ -49,7 +72,7 @@ impl Journal {
             return Err(error);
         }
         if check.open.is_none() {
-            let Some(file) = self.next_full(check.done) else {
+            let Some(file) = self.next_full(&check.unchecked) else {
                 return Ok(None);
             };
             match read_first_write(&file.handle) {
@@ -71,14 +94,14 @@ impl Journal {
                 open.scan.frames.clear();
                 let bytes = open.scan.position - position;
                 if open.scan.position >= open.file.used_bytes {
-                    check.done = Some(handle.sequence);
+                    check.finish(handle.sequence);
                 } else {
                     check.open = Some(open);
                 }
                 return Ok(Some(bytes));
             }
             Ok(false) if position >= open.file.used_bytes => {
-                check.done = Some(handle.sequence);
+                check.finish(handle.sequence);
                 return Ok(Some(0));
             }
             Ok(false) => InvalidWrite::Defect(open.scan.end),
@@ -88,10 +111,11 @@ impl Journal {
             .map(Some)
     }
 
-    fn next_full(&self, done: Option<FileSequence>) -> Option<FileState> {
+    fn next_full(&self, sequences: &Range<u32>) -> Option<FileState> {
         let files = self.shared.files.lock();
         let mut full = files.iter().filter(|file| file.is_full);
-        full.find(|file| Some(file.handle.sequence) > done).cloned()
+        full.find(|file| sequences.contains(&file.handle.sequence.get()))
+            .cloned()
     }
 
     /// Called if a write is invalid. Checks whether the damage affects needed data, and completes the file. Returns
@@ -104,7 +128,7 @@ impl Journal {
         suspicion: InvalidWrite,
     ) -> Result<u64, StorageError> {
         let handle = &file.handle;
-        check.done = Some(handle.sequence);
+        check.finish(handle.sequence);
         let outcome = self.check_live_frames(handle, position, &suspicion);
         // The file may have been released and reused in the meantime.
         if !self.has(handle) {

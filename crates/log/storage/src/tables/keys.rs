@@ -14,6 +14,7 @@
 //! | `system`    | `04` · group u32 · first u64    | `LeftoverRun`         | grows until it is closed   | purged or resealed     |
 //! | `system`    | `05` · group u32                | life u64 of the rows  | at each reset              | the group is removed   |
 //! | `system`    | `06` · group u32                | life u64 of the pieces| after each reset           | the group is removed   |
+//! | `system`    | `07`                            | `ScrubPosition`       | while the scrub reads      | its pass ends          |
 //!
 //! There are no rows for segments. The manifest of RocksDB contains each file with its first and last key. It has
 //! checksums and changes atomically with the files, so a second list would only be a source of errors.
@@ -50,6 +51,7 @@ const TOMBSTONE: u8 = 0x03;
 const LEFTOVER_RUN: u8 = 0x04;
 const ROWS_LIFE: u8 = 0x05;
 const PIECES_LIFE: u8 = 0x06;
+const SCRUB_POSITION: u8 = 0x07;
 
 /// Key of a log entry, in `segments` and in `leftovers`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -114,6 +116,10 @@ pub(crate) fn format_version() -> Vec<u8> {
 
 pub(crate) fn identity() -> Vec<u8> {
     vec![IDENTITY]
+}
+
+pub(crate) fn scrub_position() -> Vec<u8> {
+    vec![SCRUB_POSITION]
 }
 
 pub(crate) fn tombstone(group: RaftGroupId) -> Vec<u8> {
@@ -250,6 +256,7 @@ mod tests {
         );
         assert_eq!(rows_life(RaftGroupId::new(7)), [5, 0, 0, 0, 7]);
         assert_eq!(pieces_life(RaftGroupId::new(7)), [6, 0, 0, 0, 7]);
+        assert_eq!(scrub_position(), [7]);
         let names: Vec<_> = Family::ALL.iter().map(|family| family.name()).collect();
         assert_eq!(names, ["segments", "leftovers", "rows", "system"]);
     }

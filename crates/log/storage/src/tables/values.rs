@@ -205,6 +205,60 @@ impl LeftoverRun {
     }
 }
 
+/// Where a pass of the scrub continues: version u8 · variant u8 · the fields of the variant
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ScrubPosition {
+    /// At the journal file with this sequence number, or at the first one after it.
+    Journal {
+        next_file: u32,
+    },
+    Group(UnreadEntries),
+}
+
+/// The entries of a group that a pass of the scrub has yet to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct UnreadEntries {
+    pub(crate) group: RaftGroupId,
+    pub(crate) next: LogIndex,
+    pub(crate) last: LogIndex,
+}
+
+impl ScrubPosition {
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let mut out = vec![VERSION];
+        match self {
+            Self::Journal { next_file } => {
+                out.push(0);
+                out.extend_from_slice(&next_file.to_be_bytes());
+            }
+            Self::Group(unread) => {
+                out.push(1);
+                out.extend_from_slice(&unread.group.get().to_be_bytes());
+                out.extend_from_slice(&unread.next.get().to_be_bytes());
+                out.extend_from_slice(&unread.last.get().to_be_bytes());
+            }
+        }
+        out
+    }
+
+    pub(crate) fn decode(value: &[u8]) -> Result<Self, ValueError> {
+        let mut fields = Fields::of(value)?;
+        let position = match fields.take()? {
+            [0] => Self::Journal {
+                next_file: u32::from_be_bytes(fields.take()?),
+            },
+            [1] => Self::Group(UnreadEntries {
+                group: RaftGroupId::new(u32::from_be_bytes(fields.take()?)),
+                next: LogIndex::new(fields.u64()?),
+                last: LogIndex::new(fields.u64()?),
+            }),
+            [other] => return Err(ValueError::Variant(other)),
+        };
+        fields.end()?;
+        Ok(position)
+    }
+}
+
 /// Reads fields of a fixed size from the front of a value.
 struct Fields<'a> {
     rest: &'a [u8],
@@ -260,6 +314,20 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn scrub_positions_round_trip(number: u32, next: u64, last: u64) {
+            let unread = UnreadEntries {
+                group: RaftGroupId::new(number),
+                next: LogIndex::new(next),
+                last: LogIndex::new(last),
+            };
+            for position in [ScrubPosition::Journal { next_file: number }, ScrubPosition::Group(unread)] {
+                let value = position.encode();
+                prop_assert_eq!(ScrubPosition::decode(&value), Ok(position));
+                prop_assert!(ScrubPosition::decode(&value[..value.len() - 1]).is_err());
+            }
+        }
+
         #[test]
         fn stored_entries_round_trip_and_any_flipped_bit_is_found(
             group: u32, index: u64, term: u64, kind in 0u8..3,

@@ -108,6 +108,61 @@ fn scrub_keeps_to_its_rate() {
     assert!(rig.storage().usage().scrubbed_bytes > usage.scrubbed_bytes);
 }
 
+/// About 1 MB in each of the groups 6 and 7, which a new pass reads in 32 s. The end of group 7 is damaged.
+fn slowly_scrubbed() -> Rig {
+    let mut rig = Rig::simulated();
+    for group in [6, 7] {
+        rig.append(group, 1..1_001, 1_000);
+        rig.seal(group, &[1_000]);
+    }
+    assert!(rig.tables().flip_bit(GROUP, LogIndex::new(990), 500));
+    rig.config.scrub_bytes_per_second = 64 << 10;
+    rig.reopen();
+    rig
+}
+
+#[test]
+fn pass_ends_while_a_group_grows_faster_than_the_scrub_reads() {
+    let rig = slowly_scrubbed();
+    for second in 0..90 {
+        let first = 1_001 + 10 * second;
+        rig.append(6, first..first + 10, 20_000);
+        rig.seal(6, &[]);
+        rig.pass(Duration::from_secs(1));
+    }
+    assert_eq!(rig.storage().damaged_groups(), [GROUP]);
+    assert_eq!(rig.storage().usage().scrub_passes, 1);
+}
+
+fn run_for(rig: &Rig, seconds: u64) {
+    for _ in 0..seconds {
+        rig.pass(Duration::from_secs(1));
+        rig.settle();
+    }
+}
+
+#[test]
+fn pass_continues_after_each_restart() {
+    let mut rig = slowly_scrubbed();
+    let restarts = (0..10).position(|_| {
+        rig.reopen();
+        run_for(&rig, 10);
+        rig.storage().damaged_groups() == [GROUP]
+    });
+    assert!(restarts > Some(0), "found after {restarts:?} restarts");
+}
+
+#[test]
+fn data_before_the_position_is_read_again_after_a_restart() {
+    let mut rig = slowly_scrubbed();
+    run_for(&rig, 20);
+    let earlier = RaftGroupId::new(6);
+    assert!(rig.tables().flip_bit(earlier, LogIndex::new(5), 500));
+    rig.reopen();
+    run_for(&rig, 60);
+    assert_eq!(rig.storage().damaged_groups(), [earlier, GROUP]);
+}
+
 #[test]
 fn scrub_can_be_disabled() {
     let mut rig = Rig::simulated();
