@@ -225,6 +225,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaMoveBlocked"}', value: 1}]
+  - name: LagMetricsOmitted
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_cluster_survey_omitted{part="groups"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaLagMetricsOmitted"}', value: 1}]
   - name: ConnectionsExhausted
     interval: 1m
     input_series:

@@ -7,7 +7,9 @@ use std::time::Duration;
 use flotilla_client::admin::{ClusterSurvey, ConnectorPhase, SubscriptionPhase, integration_of};
 use prometheus::{GaugeVec, IntCounter, Opts, Registry, TextEncoder};
 
-/// Maximum number of series of one metric. The largest topics and the largest lags are kept.
+use crate::lags::most_relevant;
+
+/// Maximum number of series of one metric. The largest topics and the lags of live groups are kept.
 pub(crate) const SERIES_MAX: usize = 2_000;
 
 const VALID: &str = "invariant: the names and labels in this file are valid and unique";
@@ -223,9 +225,7 @@ fn add_topics(text: &Exposition, survey: &ClusterSurvey) {
 }
 
 fn add_lags(text: &Exposition, survey: &ClusterSurvey) {
-    let mut lags: Vec<_> = survey.lags.iter().flatten().collect();
-    lags.sort_by_key(|lag| Reverse(lag.records));
-    lags.truncate(SERIES_MAX);
+    let lags = most_relevant(survey.lags.iter().flatten(), SERIES_MAX);
     let pairs = || {
         lags.iter().map(|lag| {
             (

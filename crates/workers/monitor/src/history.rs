@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use flotilla_client::admin::{ClusterSurvey, HistoryValues};
 
 use crate::exposition::{SERIES_MAX, count, number, seconds};
+use crate::lags::most_relevant;
 
 /// Rates are those between the two surveys.
 pub(crate) fn values(before: &ClusterSurvey, now: &ClusterSurvey) -> HistoryValues {
@@ -48,6 +49,8 @@ pub(crate) fn values(before: &ClusterSurvey, now: &ClusterSurvey) -> HistoryValu
     });
     values.insert("topic_records_per_second", series(rates));
     if let Ok(lags) = &now.lags {
+        let behind = lags.iter().filter(|lag| lag.records != Some(0));
+        let lags = most_relevant(behind, SERIES_MAX);
         let lags = || {
             lags.iter()
                 .map(|lag| (format!("{}/{}", lag.group, lag.topic), lag))

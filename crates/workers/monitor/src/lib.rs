@@ -10,6 +10,7 @@
 
 mod exposition;
 mod history;
+mod lags;
 mod monitor;
 
 pub use monitor::{Monitor, MonitorConfig, MonitoredNode};

@@ -115,6 +115,14 @@ groups:
           summary: 'The metrics of cluster {{ $labels.cluster }} are missing or incomplete'
           description: 'Alerts on lag and partitions cannot fire. Check that all nodes are scraped, and that monitor.interval_ms is on. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#missing-metrics'
+      - alert: FlotillaLagMetricsOmitted
+        expr: max by (cluster) (flotilla_cluster_survey_omitted{part="groups"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Some consumer groups of cluster {{ $labels.cluster }} have no metrics'
+          description: 'Alerts on their lag cannot fire. Delete abandoned groups. Run `flotilla group list`.'
+          runbook_url: 'docs/runbooks.md#missing-metrics'
       - alert: FlotillaDiskFilling
         expr: >-
           flotilla_storage_disk_free_bytes / flotilla_storage_disk_bytes < 0.15

@@ -83,6 +83,8 @@ pub struct GroupLag {
     pub topic: TopicName,
     /// Of the whole group.
     pub members: usize,
+    /// The last offset commit of the whole group.
+    pub committed_at: Option<Timestamp>,
     /// The offsets from the oldest unprocessed record that can still be read. Gaps that compaction has left after it count.
     pub records: Option<u64>,
     /// The time since that record was appended; zero if there is none.
@@ -109,6 +111,7 @@ type Position<'a> = (&'a PartitionDescription, Offset);
 struct Reader<'a> {
     group: GroupId,
     members: usize,
+    committed_at: Option<Timestamp>,
     topic: &'a TopicName,
     positions: Vec<Position<'a>>,
 }
@@ -285,6 +288,7 @@ impl Surveyor {
             group: reader.group.clone(),
             topic: reader.topic.clone(),
             members: reader.members,
+            committed_at: reader.committed_at,
             records: above(&reader.positions).and_then(|_| above(&unread.collect::<Vec<_>>())),
             time: self.age(&reader.positions, now),
         }
@@ -450,13 +454,11 @@ fn readers<'a>(groups: &[GroupDescription], topics: &Topics<'a>) -> Vec<Reader<'
                 positions.push((partition, start));
             }
         }
-        let members = groups
-            .iter()
-            .find(|one| one.group == group)
-            .map_or(0, |one| one.members.len());
+        let description = groups.iter().find(|described| described.group == group);
         readers.push(Reader {
             group,
-            members,
+            members: description.map_or(0, |group| group.members.len()),
+            committed_at: description.and_then(last_commit),
             topic,
             positions,
         });
@@ -478,6 +480,7 @@ fn positions<'a>(group: &GroupDescription, topics: &Topics<'a>) -> Vec<Reader<'a
     let names: BTreeSet<_> = names
         .chain(committed.keys().map(|(topic, _)| *topic))
         .collect();
+    let committed_at = last_commit(group);
     let readers = names.into_iter().filter_map(|name| {
         let (topic, partitions) = topics.get_key_value(name)?;
         let mut positions = starts(partitions);
@@ -497,11 +500,16 @@ fn positions<'a>(group: &GroupDescription, topics: &Topics<'a>) -> Vec<Reader<'a
         Some(Reader {
             group: group.group.clone(),
             members: group.members.len(),
+            committed_at,
             topic,
             positions,
         })
     });
     readers.collect()
+}
+
+fn last_commit(group: &GroupDescription) -> Option<Timestamp> {
+    group.offsets.iter().map(|offset| offset.committed_at).max()
 }
 
 fn starts(partitions: &[PartitionDescription]) -> Vec<Position<'_>> {
