@@ -269,6 +269,14 @@ groups:
           summary: 'Replicas of cluster {{ $labels.cluster }} cannot move to a node that lacks disk space'
           description: 'Enlarge its volume, or drain it. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#disk-space'
+      - alert: FlotillaDeadSpace
+        expr: flotilla_node_conditions{kind="dead-space"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Deleted records still occupy much space on node {{ $labels.instance }}'
+          description: 'They share files with live records. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#disk-space'
       - alert: FlotillaConnectionsExhausted
         expr: flotilla_node_conditions{kind="connections-exhausted"} > 0
         labels: {severity: warning}

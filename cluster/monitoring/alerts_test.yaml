@@ -233,6 +233,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaLagMetricsOmitted"}', value: 1}]
+  - name: DeadSpace
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="dead-space"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaDeadSpace"}', value: 1}]
   - name: ConnectionsExhausted
     interval: 1m
     input_series:

@@ -80,6 +80,12 @@ const KINDS: &[Kind] = &[
         advice: "enlarge the volume of that node, or drain it, which also ends the moves to it",
         command: "flotilla cluster moves",
     },
+    Kind {
+        code: "dead-space",
+        severity: Severity::Warning,
+        advice: "a shared file stays until all its records are gone; if the disk fills, enlarge it or replace the node: see \"Disk space\" in the runbooks",
+        command: "",
+    },
     CONNECTIONS_EXHAUSTED,
     Kind {
         code: "memory-exhausted",

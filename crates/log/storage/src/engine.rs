@@ -13,6 +13,7 @@ use crate::config::StorageConfig;
 use crate::entry::Completion;
 use crate::error::StorageError;
 use crate::health::damage::Damage;
+use crate::health::dead_space::DeadSpace;
 use crate::health::failure::FailureLatch;
 use crate::health::scrub_meter::ScrubMeter;
 use crate::health::sealing_failures::{SealingError, SealingFailures};
@@ -46,6 +47,8 @@ pub(crate) struct Engine {
     pub(crate) damage: Damage,
     pub(crate) recent_reads: RecentReads,
     pub(crate) scrub: ScrubMeter,
+    /// As the sealer has last measured it.
+    pub(crate) dead_space: Mutex<DeadSpace>,
     pub(crate) sealing_failures: SealingFailures,
     /// Bytes written to segments and leftovers since the start.
     pub(crate) sealed_bytes_written: AtomicU64,

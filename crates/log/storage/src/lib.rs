@@ -59,6 +59,7 @@ pub use entry::{Completion, EntryKind, LogBounds, LogEntry};
 pub use error::{BackendError, Corruption, FileError, OpenError, StorageError};
 pub use group::{GroupLog, Row};
 pub use health::damage::DamageListener;
+pub use health::dead_space::DeadSpace;
 pub use health::sealing_failures::SealingError;
 pub use health::usage::Usage;
 pub use health::write_pressure::{PressureListener, WritePressure};

@@ -151,6 +151,7 @@ fn assemble(
         pressure,
         damage: Damage::default(),
         scrub: ScrubMeter::default(),
+        dead_space: Mutex::default(),
         sealing_failures: SealingFailures::default(),
         sealed_bytes_written: AtomicU64::new(0),
     });

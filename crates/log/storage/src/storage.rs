@@ -12,6 +12,7 @@ use crate::entry::Completion;
 use crate::error::{OpenError, StorageError};
 use crate::group::GroupLog;
 use crate::health::damage::DamageListener;
+use crate::health::dead_space::DeadSpace;
 use crate::health::sealing_failures::SealingError;
 use crate::health::usage::Usage;
 use crate::health::write_pressure::{PressureListener, WritePressure};
@@ -178,6 +179,11 @@ impl Storage {
 
     pub fn usage(&self) -> Usage {
         self.engine.usage()
+    }
+
+    /// The space that deleted entries still occupy, as of the last measurement. The call is cheap.
+    pub fn dead_space(&self) -> DeadSpace {
+        *self.engine.dead_space.lock()
     }
 
     /// Whether there is enough space for records of producers.

@@ -2,6 +2,7 @@
 
 pub(crate) mod ballast;
 pub(crate) mod damage;
+pub(crate) mod dead_space;
 pub(crate) mod failure;
 pub(crate) mod scrub_meter;
 pub(crate) mod sealing_failures;

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use flotilla_types::{LogIndex, RaftGroupId};
+use flotilla_types::{ErrorChain, LogIndex, RaftGroupId};
 
 use crate::engine::sweep_pieces;
 use crate::error::StorageError;
+use crate::health::dead_space::DeadSpace;
+use crate::health::usage::Usage;
 use crate::rows::TABLE_ROOM_BYTES;
 use crate::sealed::{Piece, SealedLog};
 use crate::sealer::Sealer;
@@ -154,6 +156,19 @@ impl Sealer {
         self.engine.tables.compact_leftovers()?;
         self.dropped_leftover_bytes = 0;
         Ok(true)
+    }
+
+    pub(crate) fn measure_dead_space(&self, usage: &Usage) {
+        match self.engine.tables.leftover_file_bytes() {
+            Ok(file_bytes) => {
+                let space = DeadSpace::new(usage, file_bytes);
+                metrics::gauge!("flotilla_storage_dead_bytes").set(space.dead_bytes as f64);
+                *self.engine.dead_space.lock() = space;
+            }
+            Err(error) => {
+                tracing::warn!(error = %ErrorChain(&error), "cannot measure the space of deleted records");
+            }
+        }
     }
 }
 

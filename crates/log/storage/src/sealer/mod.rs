@@ -261,7 +261,9 @@ impl Sealer {
         let journal = &self.engine.journal;
         self.engine.pressure.observe_journal(journal.bytes());
         self.engine.pressure.observe_index(journal.index_bytes());
-        self.engine.usage().publish();
+        let usage = self.engine.usage();
+        usage.publish();
+        self.measure_dead_space(&usage);
         let stalled = self.engine.stalled_for();
         metrics::gauge!("flotilla_storage_stalled_seconds").set(stalled.as_secs_f64());
         let slow = self.engine.journal.slow_for();

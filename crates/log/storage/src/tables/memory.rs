@@ -355,6 +355,13 @@ impl Tables for MemoryTables {
         self.operate(State::flush_leftovers)
     }
 
+    fn leftover_file_bytes(&self) -> Result<u64, TablesError> {
+        self.look(|state| {
+            let values = state.durable.leftovers.values();
+            values.map(|value| value.len() as u64).sum()
+        })
+    }
+
     fn scan(&self, scan: &EntryScan, visit: &mut EntryVisitor<'_>) -> Result<(), TablesError> {
         let (group, range) = (scan.group, &scan.range);
         let found = self.look(|state| {

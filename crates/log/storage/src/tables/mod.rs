@@ -107,6 +107,9 @@ pub(crate) trait Tables: Send + Sync {
     /// Frees the space of deleted leftovers. Rewrites only keys.
     fn compact_leftovers(&self) -> Result<(), TablesError>;
 
+    /// The size of the files with leftovers, including deleted ones whose space is not freed.
+    fn leftover_file_bytes(&self) -> Result<u64, TablesError>;
+
     /// Passes the stored values of one group to `visit` in index order, until it returns `Break`.
     fn scan(&self, scan: &EntryScan, visit: &mut EntryVisitor<'_>) -> Result<(), TablesError>;
 

@@ -242,6 +242,17 @@ impl Tables for RocksTables {
         Ok(())
     }
 
+    fn leftover_file_bytes(&self) -> Result<u64, TablesError> {
+        let opened = self.opened()?;
+        let leftovers = opened.family(Family::Leftovers);
+        let mut bytes = 0;
+        for property in ["rocksdb.live-sst-files-size", "rocksdb.live-blob-file-size"] {
+            let value = opened.db.property_int_value_cf(leftovers, property);
+            bytes += value.map_err(failure)?.unwrap_or(0);
+        }
+        Ok(bytes)
+    }
+
     fn scan(&self, scan: &EntryScan, visit: &mut EntryVisitor<'_>) -> Result<(), TablesError> {
         let opened = self.opened()?;
         let family = match scan.family {

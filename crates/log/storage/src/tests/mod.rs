@@ -2,6 +2,7 @@
 
 mod conformance_test;
 mod crash_test;
+mod dead_space_test;
 mod directory_test;
 mod fault_test;
 mod full_disk_test;

@@ -3,9 +3,10 @@
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
 #[rustfmt::skip]
-const GAUGES: [(&str, &str); 13] = [
+const GAUGES: [(&str, &str); 14] = [
     ("flotilla_raft_parked_replicas", "Replicas that are damaged or lost, and wait to be rebuilt"),
     ("flotilla_storage_damaged_groups", "Raft groups with damaged or missing entries"),
+    ("flotilla_storage_dead_bytes", "Space that deleted entries still occupy in files that partitions share"),
     ("flotilla_storage_disk_free_bytes", "Free space on the volume with the data directory"),
     ("flotilla_storage_groups", "Raft groups with stored state"),
     ("flotilla_storage_journal_bytes", "Size of the journal files in use"),
