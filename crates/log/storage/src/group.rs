@@ -10,6 +10,7 @@ use crate::engine::Engine;
 use crate::entry::{Completion, LogBounds, LogEntry};
 use crate::error::StorageError;
 use crate::lend::{self, LentEntry};
+use crate::life::Life;
 use crate::read;
 use crate::rows::RowWork;
 use crate::sealed::SealedLog;
@@ -21,6 +22,8 @@ use crate::tables::{Change, KeyValue, RowFamily, keys};
 pub struct GroupLog {
     engine: Arc<Engine>,
     sealed: Arc<SealedLog>,
+    /// The life of the log when this handle was made.
+    life: Life,
 }
 
 /// A change of one or more state rows. Keys belong to the group and are not visible to other groups.
@@ -41,8 +44,13 @@ pub enum Row {
 }
 
 impl GroupLog {
-    pub(crate) const fn new(engine: Arc<Engine>, sealed: Arc<SealedLog>) -> Self {
-        Self { engine, sealed }
+    pub(crate) fn new(engine: Arc<Engine>, sealed: Arc<SealedLog>) -> Self {
+        let life = sealed.life();
+        Self {
+            engine,
+            sealed,
+            life,
+        }
     }
 
     pub fn id(&self) -> RaftGroupId {
@@ -234,9 +242,9 @@ impl GroupLog {
     /// Allows the entries up to `applied`, which are committed and applied, to leave the journal. Boundaries are
     /// indexes at the end of a checkpoint interval: no segment contains entries of two intervals. Each boundary
     /// must be reported no later than when it is applied. After a start, all boundaries above the purge point must
-    /// be reported again.
+    /// be reported again. A handle from before a reset allows nothing.
     pub fn allow_sealing(&self, applied: LogIndex, new_boundaries: &[LogIndex]) {
-        self.sealed.allow(applied, new_boundaries);
+        self.sealed.allow(self.life, applied, new_boundaries);
         let config = &self.engine.config;
         let journal_bytes = self.engine.journal.group_bytes(self.id());
         let worthwhile = if self.sealed.has_complete_interval() {

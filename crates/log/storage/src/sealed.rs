@@ -219,8 +219,11 @@ impl SealedLog {
     }
 
     /// Records the last applied entry of the group, and the ends of checkpoint intervals.
-    pub(crate) fn allow(&self, applied: LogIndex, boundaries: &[LogIndex]) {
+    pub(crate) fn allow(&self, life: Life, applied: LogIndex, boundaries: &[LogIndex]) {
         let mut state = self.state.lock();
+        if state.life != life {
+            return;
+        }
         state.applied = state.applied.max(Some(applied));
         let sealed = state.pieces.back().map(|piece| piece.last);
         for boundary in boundaries
@@ -383,7 +386,7 @@ mod tests {
     #[test]
     fn nothing_is_sealed_before_the_sync_that_covers_it() {
         let log = log();
-        log.allow(index(9), &[]);
+        log.allow(log.life(), index(9), &[]);
         assert_eq!(log.next_run(index(1)), None);
         log.set_sealable(LIFE, index(6));
         let run = log.next_run(index(1)).unwrap();
@@ -393,7 +396,7 @@ mod tests {
     #[test]
     fn a_run_stops_at_the_next_boundary() {
         let log = log();
-        log.allow(index(9), &[index(4), index(8)]);
+        log.allow(log.life(), index(9), &[index(4), index(8)]);
         log.set_sealable(LIFE, index(9));
         assert_eq!(log.next_run(index(1)).unwrap().last, index(4));
         log.add(LIFE, piece(1, 4));
@@ -429,7 +432,7 @@ mod tests {
     #[test]
     fn sealing_begun_before_a_reset_changes_nothing() {
         let log = log();
-        log.allow(index(9), &[]);
+        log.allow(log.life(), index(9), &[]);
         log.set_sealable(LIFE, index(9));
         log.add(LIFE, piece(1, 4));
         let run = log.next_run(index(5)).unwrap();
@@ -451,7 +454,7 @@ mod tests {
         log.add(LIFE, piece(1, 4));
         let life = log.begin_life(|life| life);
         assert_eq!(log.life_to_sweep_for(), None, "it may be undone by a crash");
-        log.allow(index(3), &[]);
+        log.allow(log.life(), index(3), &[]);
         log.set_sealable(life, index(3));
         log.set_begun(life);
         assert_eq!(log.next_run(index(1)), None);

@@ -426,3 +426,17 @@ fn damaged_group_is_unchanged_or_reset_after_a_crash() {
     }
     assert!((8..56).contains(&told), "{told} of 64 resets went through");
 }
+
+#[test]
+fn late_apply_of_an_earlier_life_seals_nothing() {
+    let rig = Rig::simulated();
+    rig.append(7, 1..101, 1_000);
+    let earlier = rig.group(7);
+    rig.durably(|done| rig.storage().reset_group(earlier.id(), done));
+    rig.append(7, 1..101, 1_000);
+    earlier.allow_sealing(LogIndex::new(100), &[]);
+    rig.settle();
+    assert_eq!(rig.storage().usage().segment_count, 0);
+    rig.seal(7, &[]);
+    assert!(rig.storage().usage().segment_count > 0);
+}
