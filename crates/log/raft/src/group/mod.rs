@@ -369,10 +369,10 @@ impl Group {
         while metrics.changed().await.is_ok() {}
     }
 
-    /// Whether `id` has a later term than the last applied entry, although it is not behind that entry.
-    pub(crate) fn contradicts_applied(&self, id: RaftLogId) -> bool {
-        let applied = self.raft.metrics().borrow_watched().last_applied;
-        applied.is_some_and(|applied| id > applied && id.index <= applied.index)
+    /// Whether `id` has a later term than the last committed entry, although it is not behind that entry.
+    pub(crate) fn contradicts_committed(&self, id: RaftLogId) -> bool {
+        let committed = self.raft.metrics().borrow_watched().local_committed;
+        committed.is_some_and(|committed| id > committed && id.index <= committed.index)
     }
 
     /// Checks that this replica does not lead with a membership from before its removal.

@@ -483,7 +483,7 @@ impl IncomingSnapshot {
     /// Installs the snapshot in the replica. Called when all pieces were received.
     async fn install(self, group: &Group) -> Reply {
         if let Some(last) = self.meta.last_log_id
-            && group.contradicts_applied(last)
+            && group.contradicts_committed(last)
         {
             tracing::error!(group = %group.id, %last, "refused a snapshot from a peer: it contradicts committed entries");
             return Reply::Refused(RequestError::Corrupt);
