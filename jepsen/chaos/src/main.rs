@@ -372,6 +372,8 @@ async fn report_aborted<W: World>(
     world: &W,
     error: anyhow::Error,
 ) -> anyhow::Result<ExitCode> {
+    std::fs::create_dir_all(&run.out)?;
+    world.keep_logs(&run.out).await?;
     let failures = world.panics().await;
     if failures.is_empty() {
         return Err(error);
@@ -380,8 +382,6 @@ async fn report_aborted<W: World>(
     for failure in failures {
         println!("{failure}");
     }
-    std::fs::create_dir_all(&run.out)?;
-    world.keep_logs(&run.out).await?;
     println!("verdict: {} seed={}", CheckResult::Fail.word(), run.seed);
     Ok(ExitCode::from(CheckResult::Fail.exit_code()))
 }

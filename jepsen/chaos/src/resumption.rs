@@ -21,9 +21,11 @@ const INTERVAL_MAX: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Work {
     Produce,
+    ProduceOverKafka,
+    AppendConditionally,
     PublishOverHttp,
     Read,
-    ReadAsMember,
+    ReadAsMember(ClientKind),
     ReadTail,
     CommitOffset,
     AcquireJob,
@@ -40,9 +42,11 @@ impl fmt::Display for Work {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Produce => "producing",
+            Self::ProduceOverKafka => "producing with a client of Kafka",
+            Self::AppendConditionally => "appending at an expected offset",
             Self::PublishOverHttp => "publishing over HTTP",
             Self::Read => "reading",
-            Self::ReadAsMember => "reading as a member of a group",
+            Self::ReadAsMember(client) => return write!(f, "reading in a group ({client:?})"),
             Self::ReadTail => "asking for the end of a log",
             Self::CommitOffset => "committing offsets",
             Self::AcquireJob => "acquiring jobs",
@@ -84,15 +88,21 @@ pub(crate) async fn wait_until_resumed(
 
 const fn work_in(workload: Workload) -> &'static [Work] {
     match workload {
-        Workload::Assigned | Workload::Compacted | Workload::Conditional => {
-            &[Work::Produce, Work::Read]
-        }
+        Workload::Assigned | Workload::Compacted => &[Work::Produce, Work::Read],
+        Workload::Conditional => &[Work::AppendConditionally, Work::Read],
         Workload::Idempotent | Workload::Pipelined | Workload::Steady | Workload::Services => {
             &[Work::Produce]
         }
-        Workload::Groups => &[Work::Produce, Work::ReadAsMember, Work::CommitOffset],
+        Workload::Groups => &[
+            Work::Produce,
+            Work::ReadAsMember(ClientKind::Native),
+            Work::CommitOffset,
+        ],
         Workload::Jobs => &[Work::Produce, Work::AcquireJob],
-        Workload::Kafka => &[Work::Produce, Work::ReadAsMember],
+        Workload::Kafka => &[
+            Work::ProduceOverKafka,
+            Work::ReadAsMember(ClientKind::Kafka),
+        ],
         Workload::Http => &[Work::PublishOverHttp],
         Workload::Tail => &[Work::Produce, Work::ReadTail],
         Workload::Transactions => &[
@@ -117,13 +127,17 @@ const fn work_in(workload: Workload) -> &'static [Work] {
 fn work_of(operation: &Operation) -> Option<Work> {
     Some(match &operation.action {
         Action::Produce(_) if operation.client == ClientKind::Http => Work::PublishOverHttp,
+        Action::Produce(_) if operation.client == ClientKind::Kafka => Work::ProduceOverKafka,
+        Action::Produce(call) if call.request.expected_offset.is_some() => {
+            Work::AppendConditionally
+        }
         Action::Produce(_) => Work::Produce,
         Action::Fetch(call) => {
             let (_, fetched) = call.outcome.ok()?;
             let assigned_by = call.request.assigned_by;
             (!fetched.records.is_empty()).then_some(match assigned_by {
                 AssignedBy::Assign => Work::Read,
-                AssignedBy::Subscribe => Work::ReadAsMember,
+                AssignedBy::Subscribe => Work::ReadAsMember(operation.client),
             })?
         }
         Action::TailRead(_) => Work::ReadTail,

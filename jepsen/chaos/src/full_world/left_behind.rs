@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::operator::admin;
 use super::site::{Site, figure, figures};
 use super::{READY_TIMEOUT, addresses};
+use crate::workload::Workload;
 
 /// Time for which the other nodes accept writes while the node is down.
 const ABSENCE: Duration = Duration::from_secs(2);
@@ -24,6 +25,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Names of internal topics begin with this.
 pub(super) const INTERNAL_PREFIX: &str = "_flotilla.";
 const INSTALLED: &str = "flotilla_raft_snapshots_installed_total{kind=\"partition\"}";
+/// The checks of their topics need every record from offset 0 on.
+const SPARED: [Workload; 3] = [
+    Workload::Transactions,
+    Workload::KafkaTransactions,
+    Workload::Conditional,
+];
 
 impl Site {
     pub(super) async fn leave_behind(
@@ -64,6 +71,12 @@ impl Site {
         for partition in cluster.partitions {
             // These topics contain what the nodes know about their own work, such as captured positions.
             if partition.topic.as_str().starts_with(INTERNAL_PREFIX) {
+                continue;
+            }
+            if SPARED
+                .map(Workload::name)
+                .contains(&partition.topic.as_str())
+            {
                 continue;
             }
             let indexes = topics.entry(partition.topic).or_default();

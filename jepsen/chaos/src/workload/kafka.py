@@ -42,7 +42,7 @@ def producer():
 def consumer():
     protocol = option
     session = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000} if protocol == "classic" else {}
-    client = Consumer({**cluster, **session, "group.id": protocol, "group.protocol": protocol, "auto.offset.reset": "earliest"})
+    client = Consumer({**cluster, **session, "group.id": f"{topic}-{protocol}", "group.protocol": protocol, "auto.offset.reset": "earliest"})
     rebalanced, later = set(), []
 
     def on_change(_, partitions):

@@ -140,7 +140,7 @@ async fn poll(program: &mut Program, log: &ProcessLog, topic: &LoadedTopic) -> a
 
 /// The addresses that the nodes advertise to Kafka's clients.
 pub(super) async fn addresses(context: &WorkloadContext) -> anyhow::Result<Vec<String>> {
-    let (_, nodes) = context.client()?.admin().list_kafka_nodes().await?;
+    let (_, nodes) = context.setup_client()?.admin().list_kafka_nodes().await?;
     Ok(nodes.into_iter().filter_map(|node| node.address).collect())
 }
 
