@@ -55,8 +55,8 @@ BUILD_CHAOS = $(BUILD_OPTIMISED) flotilla-chaos
 endif
 CHAOS = FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(NODE_DIRECTORY)/chaos
 
-# History, report and log of the last run.
-CHAOS_OUT := $(CACHE)/chaos
+# History, report and logs of the last run of the target that was asked for, which may call `make chaos` in turn.
+export CHAOS_OUT ?= $(CACHE)/chaos/$(firstword $(MAKECMDGOALS))
 
 AVRO_CLASSES := $(CACHE)/avro
 CONNECT_CLASSES := $(CACHE)/transformations
@@ -323,7 +323,7 @@ test-compaction: dev $(NODE_TARGET) ## Run the tests of compaction with 1,000,00
 .PHONY: test-chaos-runs
 test-chaos-runs: $(NODE_TARGET) ## Test short runs of chaos with its default workloads, and that its checker notices a hidden record (needs root)
 	@.ci/deps e2fsprogs xfsprogs libfaketime postgresql
-	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla .ci/nextest long --workspace --lib --filterset 'package(flotilla-chaos) & test(/^tests::runs::/)'
+	@FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla .ci/nextest long --workspace --lib --run-ignored all --filterset 'package(flotilla-chaos) & test(/^tests::runs::/)'
 
 .PHONY: test-memory
 test-memory: dev $(NODE_TARGET) ## Load a node of 512 MiB with 300 readers, 32 producers and 10 searches for 10 minutes (SECONDS=, MIB=)

@@ -60,3 +60,10 @@ jobs:
       - if: matrix.part == 'fuzzing'
         run: rustup toolchain install nightly --profile minimal
       - run: make nightly PARTS=${{ matrix.part }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: chaos-${{ matrix.part }}
+          path: ~/.cache/flotilla/chaos
+          if-no-files-found: ignore
+          include-hidden-files: true

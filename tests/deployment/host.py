@@ -77,5 +77,7 @@ class Host:
         try:
             return create_cgroup(memory_bytes, self._guardian)
         except OSError as error:
+            if os.environ.get("NO_SKIPS"):
+                raise
             print(f"warning: the memory limit of {name} is NOT enforced, because no cgroup can be created: {error}", file=sys.stderr)
             return None

@@ -150,6 +150,18 @@ def wait_for_pods(count: int) -> None:
 
     wait_until(f"{count} pods are updated and ready", are_ready)
     wait_until("all replicas are current", lambda: not error_of("flotilla", "cluster", "status", "--check"))
+    check_panics()
+
+
+def check_panics() -> None:
+    """Kubernetes restarts a node that has ended, so the log of its previous container counts too."""
+    for pod in get("pods")["items"]:
+        for container in pod["status"].get("containerStatuses", []):
+            command = ["kubectl", "logs", pod["metadata"]["name"], "--container", container["name"]]
+            for flags in ([], ["--previous"]):
+                # A pod may be going away, and most have no previous container.
+                log = subprocess.run([*command, *flags], capture_output=True, text=True, timeout=30, check=False).stdout
+                assert "panicked at" not in log, f"{pod['metadata']['name']} has panicked:\n{log[-3000:]}"
 
 
 def wait_for_leaders(count: int) -> None:

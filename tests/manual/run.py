@@ -54,6 +54,8 @@ def check_page(page: Path, rules: Rules, binary: Path, *, verbose: bool) -> Coun
 
     directory = prepare_directory(page, script)
     failure = run_isolated(directory, binary)
+    if (panics := directory / "panics").exists():
+        failure = f"a node has panicked: {panics.read_text(errors='replace').strip()}"
     transcript = (directory / "transcript").read_text(errors="replace")
     if failure:
         print(f"FAIL {name}: {failure}; the transcript and the logs are in {directory}")

@@ -95,6 +95,8 @@ def run_nightly(config: NightlyConfig, parts: Sequence[str]) -> list[StageResult
     if unknown := [part for part in parts if part not in config.parts]:
         raise SystemExit(f"error: there is no part {unknown[0]}: choose from {', '.join(config.parts)}")
     os.environ["NO_SKIPS"] = "1"
+    # Each stage then gets a directory of its own, and does not overwrite the evidence of a failure.
+    os.environ.pop("CHAOS_OUT", None)
     results = []
     for part in parts or config.parts:
         print(f"====== part {part}", flush=True)

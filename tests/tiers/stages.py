@@ -14,7 +14,7 @@ from pathlib import Path
 from threading import Event
 from typing import TextIO
 
-# A node that is built with debug assertions appends its panics to the file that this variable names.
+# A node appends its panics to the file that this variable names.
 PANIC_FILE_VARIABLE = "TEST_PANIC_FILE"
 # Time for a stage to clean up after SIGTERM.
 GRACE_SECONDS = 30.0

@@ -7,7 +7,7 @@ use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use flotilla_harness::postgres::Postgres;
 
-use super::rolling_upgrade::{released_binary, released_format_level};
+use super::rolling_upgrade::{FORMAT_LEVEL, released_binary, released_format_level};
 use crate::capture::changes::{TIMEOUT, connect, json, shop, wait_for_phase};
 use crate::push::delivery::read;
 use crate::support::topics::name;
@@ -51,7 +51,8 @@ async fn rolling_upgrade_keeps_the_configuration_of_a_connector() {
     cluster.node_mut(id).stop().await;
     cluster.node_mut(id).use_binary(flotilla_binary());
     cluster.start_all().await;
-    cluster.node(id).wait_for_log("level=2").await;
+    let raised = format!("level={FORMAT_LEVEL}");
+    cluster.node(id).wait_for_log(&raised).await;
     let expect = async |change: &str, operations: &[&str]| {
         session.execute(change).await.unwrap();
         let found = until("the row has an event", TIMEOUT, async || {

@@ -19,7 +19,7 @@ use flotilla_types::invariant;
 use super::log_queue::LogQueue;
 use crate::exit::ServerExit;
 
-/// Names a file to which a build with debug assertions appends its panics. A test that does not read the logs of its nodes
+/// Names a file to which the node appends its panics. A test that does not read the logs of its nodes
 /// learns of them that way.
 const PANIC_FILE_VARIABLE: &str = "TEST_PANIC_FILE";
 
@@ -43,9 +43,7 @@ pub(super) fn install_hook(log: Arc<LogQueue>) {
             thread = std::thread::current().name(),
             "a thread panicked at {place}: this is a defect{effect}"
         );
-        if cfg!(debug_assertions) {
-            append_to_panic_file(&format!("{place}: {reason}\n"));
-        }
+        append_to_panic_file(&format!("{place}: {reason}\n"));
         log.finish();
         if is_fatal {
             // Unwinding would release the locks of a state that is half changed, and another thread could save it.
@@ -133,7 +131,7 @@ mod tests {
                 "{case}: {log}"
             );
             let appended = std::fs::read_to_string(panic_file.path()).unwrap();
-            assert_eq!(appended.contains("on purpose"), cfg!(debug_assertions));
+            assert!(appended.contains("on purpose"), "{case}: {appended}");
         }
     }
 }
