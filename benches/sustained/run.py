@@ -38,12 +38,13 @@ def readings(placement: Placement, load: Load, session: Session, column: str) ->
         session.settle()
         with session.scratch_directory() as directory, Deployment(session.binary(column), placement.options(), directory) as deployment:
             system = Kafka(deployment) if column == "kafka" else Flotilla(deployment)
-            system.prepare(load.partitions)
+            system.prepare(load)
             with deployment.clients.entered():
                 client = Client(*tools.java(), *load.arguments(system.properties, method.window_seconds))
             with client:
                 run = Run(system, load, client, method)
                 reading = run.warm_up() | run.measure()
+                system.check_replicas()
                 run.stop_and_check()
         yield reading
 

@@ -19,12 +19,13 @@ from tests.deployment import (
 from ..comparison import tools
 from ..comparison.cluster import NODE_COUNT
 from ..comparison.processes import RunError
-from .clients import TOPIC
+from .clients import TOPIC, Load
 from .method import JOURNAL_BYTES
 
 # Of one replica of each partition together. It exceeds the journal, so that records are sealed before they expire.
 RETENTION_BYTES = 3 * JOURNAL_BYTES
 RETENTION_CHECK_MS = 2_000
+INSTALLED_CHECKPOINTS = re.compile(r'^flotilla_raft_snapshots_installed_total{kind="partition"} [1-9]', re.MULTILINE)
 KAFKA_CLUSTER_ID = "ZmxvdGlsbGEtYmVuY2hlcw"
 
 
@@ -55,13 +56,20 @@ class System(abc.ABC):
     @abc.abstractmethod
     def is_journal_full(self) -> bool: ...
 
-    def prepare(self, partitions: int) -> None:
+    def prepare(self, load: Load) -> None:
         self.start()
         write_properties(self.properties, self.deployment.team.java())
-        retention = RETENTION_BYTES // partitions
-        # Kafka deletes whole segments, which have 1 GiB by default. Flotilla ignores their size.
-        self.tool("TopicCommand", "--create", "--partitions", partitions, "--replication-factor", NODE_COUNT,
-                  "--config", f"retention.bytes={retention}", "--config", f"segment.bytes={retention // 2}")
+        retention = RETENTION_BYTES // load.partitions
+        # Kafka deletes whole segments, which have 1 GiB by default. Flotilla ignores their size. A load with a fixed rate fits on
+        # the disk anyway, and rolling small segments would add to Kafka's latency.
+        segments = [] if load.rate else ["--config", f"segment.bytes={retention // 2}"]
+        self.tool("TopicCommand", "--create", "--partitions", load.partitions, "--replication-factor", NODE_COUNT,
+                  "--config", f"retention.bytes={retention}", *segments)
+
+    def check_replicas(self) -> None:
+        """A system that leaves its third replica behind has done less work."""
+        if lagging := self.tool("TopicCommand", "--describe", "--under-replicated-partitions").strip():
+            raise RunError(f"replicas have not kept up with the load:\n{lagging}")
 
     def pids(self) -> list[int]:
         """Fails if a node has ended."""
@@ -92,9 +100,16 @@ class Flotilla(System):
 
     def is_journal_full(self) -> bool:
         """Whether each node has written as much as its journal holds, and seals."""
-        pages = (self.deployment.admin.request("GET", "/metrics", node=node).body.decode() for node in self.deployment.nodes)
         return all(metric(page, "flotilla_storage_journal_written_bytes_total") >= JOURNAL_BYTES
-                   and metric(page, "flotilla_storage_sealed_written_bytes_total") > 0 for page in pages)
+                   and metric(page, "flotilla_storage_sealed_written_bytes_total") > 0 for page in self.metric_pages())
+
+    def check_replicas(self) -> None:
+        super().check_replicas()
+        if any(INSTALLED_CHECKPOINTS.search(page) for page in self.metric_pages()):
+            raise RunError("a replica has skipped records that expired before it had them")
+
+    def metric_pages(self) -> list[str]:
+        return [self.deployment.admin.request("GET", "/metrics", node=node).body.decode() for node in self.deployment.nodes]
 
 
 class Kafka(System):
