@@ -35,3 +35,20 @@ fn priority(lag: &GroupLag) -> Priority {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn live_groups_come_first_and_then_the_latest_commits() {
+        let live = |records| Priority::Live {
+            lag_records: Some(records),
+        };
+        let idle = |millis| Priority::WithoutMembers {
+            committed_at: Some(Timestamp::from_millis(millis)),
+        };
+        let expected = [live(500), live(0), idle(2_000), idle(1_000)];
+        assert!(expected.is_sorted_by(|first, second| first > second));
+    }
+}
