@@ -151,6 +151,7 @@ const LIFE_END: u64 = 301;
 fn live(storage: &Storage, log: &GroupLog) {
     let (sender, results) = channel();
     for life in 1..=LIVES {
+        let log = storage.group(log.id()).unwrap();
         let written = storage.usage().sealed_bytes_written;
         for first in (1..LIFE_END).step_by(20) {
             let batch = (first..first + 20).map(|index| entry(log.id().get(), index, life, 700));
