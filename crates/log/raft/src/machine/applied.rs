@@ -81,7 +81,8 @@ impl Inner {
                     self.unsaved.checkpoints.push((checkpoint.index, image));
                     self.unsaved.boundaries.push(checkpoint.index);
                 }
-                Change::LogStart { .. } => {}
+                // A replica that starts without a majority serves its saved state, in which deleted records must be gone.
+                Change::LogStart { .. } => self.save_budget.waive(),
                 Change::Aborted(aborted) => {
                     self.aborts.push(aborted);
                     self.unsaved.aborted.push(aborted);

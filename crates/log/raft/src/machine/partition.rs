@@ -14,6 +14,7 @@ use flotilla_storage::{Completion, GroupLog, Row};
 use flotilla_types::{Defect, LogIndex, Offset, Term, Timestamp, invariant};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use super::aborts::Aborts;
 use super::applied::{Inner, Unsaved};
@@ -318,6 +319,10 @@ impl PartitionCell {
         );
         inner.applied = Some(id);
         inner.unsaved.dirty = true;
+        if !matches!(payload, Payload::Normal(_)) {
+            // After the loss of a majority, the saved entries show whether logs that end in different terms agree.
+            inner.save_budget.waive();
+        }
         match payload {
             Payload::Blank => Ok(Reply::None),
             Payload::Membership(_) => {
@@ -370,11 +375,7 @@ impl PartitionCell {
     pub(crate) fn save_if_due(&self) {
         let is_due = {
             let mut inner = self.inner.write();
-            if !inner.unsaved.dirty {
-                return;
-            }
-            inner.save_budget.add_round();
-            inner.save_budget.allows_save()
+            inner.unsaved.dirty && inner.save_budget.allows_save_in_round(Instant::now())
         };
         if is_due {
             self.save();

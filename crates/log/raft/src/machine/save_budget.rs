@@ -1,30 +1,33 @@
 //! Decides when the state of a partition is saved.
 //!
-//! A save writes the whole image, which grows with message IDs, producers and checkpoints. It only shortens the replay after a
-//! crash, so it waits until applied entries and time have paid for it. A small image is paid for by one round of maintenance.
+//! A save writes the whole image, which grows with message IDs, producers and checkpoints. For appends, it only shortens the
+//! replay after a crash. So it waits until applied entries and time have paid for it.
+
+use tokio::time::Instant;
 
 /// Between two rounds of maintenance, there is no save before this many bytes of entries are applied.
 const BURST_BYTES: u64 = 8 << 20;
 /// This many bytes of applied entries pay for one byte of an image.
 const ENTRY_BYTES_PER_IMAGE_BYTE: u64 = 4;
-/// Each round in which the state is unsaved pays for this much, so that a quiet partition is saved, too.
-const IMAGE_BYTES_PER_ROUND: u64 = 16 << 10;
+/// Each second that begins with unsaved state pays for this much. An image up to this size is saved in every round.
+const IMAGE_BYTES_PER_SECOND: u64 = 16 << 10;
 
 /// What has happened since the last save.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SaveBudget {
     /// The size of the last image, as an estimate for the next one.
-    image_bytes: u64,
+    price_bytes: u64,
     entry_bytes: u64,
-    rounds: u64,
+    /// The first round of maintenance that has found unsaved state.
+    unsaved_since: Option<Instant>,
 }
 
 impl SaveBudget {
     pub(super) const fn after_image(image_bytes: usize) -> Self {
         Self {
-            image_bytes: image_bytes as u64,
+            price_bytes: image_bytes as u64,
             entry_bytes: 0,
-            rounds: 0,
+            unsaved_since: None,
         }
     }
 
@@ -32,37 +35,54 @@ impl SaveBudget {
         self.entry_bytes += bytes as u64;
     }
 
-    pub(super) const fn add_round(&mut self) {
-        self.rounds += 1;
+    /// Makes the next round save the state, whatever its size.
+    pub(super) const fn waive(&mut self) {
+        self.price_bytes = 0;
     }
 
-    pub(super) const fn allows_save(&self) -> bool {
-        let by_entries = self.entry_bytes / ENTRY_BYTES_PER_IMAGE_BYTE;
-        by_entries + self.rounds * IMAGE_BYTES_PER_ROUND >= self.image_bytes
+    /// Called in each round of maintenance that finds unsaved state.
+    pub(super) fn allows_save_in_round(&mut self, now: Instant) -> bool {
+        let since = *self.unsaved_since.get_or_insert(now);
+        let seconds = now.duration_since(since).as_secs() + 1;
+        self.paid_by_entries() + seconds * IMAGE_BYTES_PER_SECOND >= self.price_bytes
     }
 
     pub(super) const fn allows_save_between_rounds(&self) -> bool {
-        self.entry_bytes >= BURST_BYTES && self.allows_save()
+        self.entry_bytes >= BURST_BYTES && self.paid_by_entries() >= self.price_bytes
+    }
+
+    const fn paid_by_entries(&self) -> u64 {
+        self.entry_bytes / ENTRY_BYTES_PER_IMAGE_BYTE
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
-    /// The number of saves in 3,600 rounds.
-    fn saves(image_bytes: usize, entry_bytes_per_round: usize) -> usize {
+    /// The number of saves in an hour, with one round a second.
+    fn saves(image_bytes: usize, entry_bytes_per_second: usize) -> usize {
+        let start = Instant::now();
         let mut budget = SaveBudget::after_image(image_bytes);
         let mut saves = 0;
-        for _ in 0..3_600 {
-            budget.add_entry(entry_bytes_per_round);
-            budget.add_round();
-            if budget.allows_save() {
+        for second in 0..3_600 {
+            budget.add_entry(entry_bytes_per_second);
+            if budget.allows_save_in_round(start + Duration::from_secs(second)) {
                 budget = SaveBudget::after_image(image_bytes);
                 saves += 1;
             }
         }
         saves
+    }
+
+    #[test]
+    fn waived_budget_saves_a_large_state_in_the_next_round() {
+        let mut budget = SaveBudget::after_image(15_000_000);
+        budget.waive();
+        assert!(!budget.allows_save_between_rounds());
+        assert!(budget.allows_save_in_round(Instant::now()));
     }
 
     #[test]

@@ -236,11 +236,11 @@ settings! {
          resigns. Both double when they expire.";
     RAFT_SAVE_INTERVAL_MS: Number = Number::milliseconds(10, HOUR_MS), "raft.save_interval_ms",
         default Some(&"1000"),
-        "Interval at which changed state is passed to storage. A shorter interval reduces the number of log \
+        "Interval at which changed state is saved, unless it exceeds 16 KiB. A shorter interval reduces the number of log \
          entries that are replayed at startup.";
     RAFT_IMAGE_ENTRIES: Number = Number::count(10, MIB), "raft.image_entries",
         default Some(&"1000"),
-        "Number of log entries of the metadata group or of a coordinator after which an image of the complete \
+        "Minimum number of log entries of the metadata group or of a coordinator after which an image of the complete \
          state replaces them. A lower number reduces the entries that are replayed at startup and creates more \
          images.";
     RAFT_QUIESCE_AFTER_MS: NumberOrOff = NumberOrOff(Number::milliseconds(100, HOUR_MS)),
