@@ -225,7 +225,7 @@ fn add_topics(text: &Exposition, survey: &ClusterSurvey) {
 }
 
 fn add_lags(text: &Exposition, survey: &ClusterSurvey) {
-    let lags = most_relevant(survey.lags.iter().flatten(), SERIES_MAX);
+    let lags = most_relevant(survey.lags.iter().flatten(), survey.taken_at, SERIES_MAX);
     let pairs = || {
         lags.iter().map(|lag| {
             (

@@ -50,7 +50,7 @@ pub(crate) fn values(before: &ClusterSurvey, now: &ClusterSurvey) -> HistoryValu
     values.insert("topic_records_per_second", series(rates));
     if let Ok(lags) = &now.lags {
         let behind = lags.iter().filter(|lag| lag.records != Some(0));
-        let lags = most_relevant(behind, SERIES_MAX);
+        let lags = most_relevant(behind, now.taken_at, SERIES_MAX);
         let lags = || {
             lags.iter()
                 .map(|lag| (format!("{}/{}", lag.group, lag.topic), lag))
