@@ -277,6 +277,14 @@ groups:
           summary: 'Deleted records still occupy much space on node {{ $labels.instance }}'
           description: 'They share files with live records. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#disk-space'
+      - alert: FlotillaDataUnreadable
+        expr: flotilla_node_conditions{kind="data-unreadable"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} cannot read some of its records'
+          description: 'Its disk may be failing. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#slow-or-failing-disks'
       - alert: FlotillaConnectionsExhausted
         expr: flotilla_node_conditions{kind="connections-exhausted"} > 0
         labels: {severity: warning}

@@ -241,6 +241,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaDeadSpace"}', value: 1}]
+  - name: DataUnreadable
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="data-unreadable"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaDataUnreadable"}', value: 1}]
   - name: ConnectionsExhausted
     interval: 1m
     input_series:

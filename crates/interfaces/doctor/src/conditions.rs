@@ -86,6 +86,12 @@ const KINDS: &[Kind] = &[
         advice: "a shared file stays until all its records are gone; if the disk fills, enlarge it or replace the node: see \"Disk space\" in the runbooks",
         command: "",
     },
+    Kind {
+        code: "data-unreadable",
+        severity: Severity::Warning,
+        advice: "see the errors in the log of the node, and replace it if its disk fails: see \"Slow or failing disks\" in the runbooks",
+        command: "",
+    },
     CONNECTIONS_EXHAUSTED,
     Kind {
         code: "memory-exhausted",

@@ -177,6 +177,11 @@ impl Storage {
         self.engine.damage.groups()
     }
 
+    /// The groups that the scrub has skipped, because reading them failed again and again.
+    pub fn unreadable_groups(&self) -> Vec<RaftGroupId> {
+        self.engine.scrub.skipped.lock().iter().copied().collect()
+    }
+
     pub fn usage(&self) -> Usage {
         self.engine.usage()
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::RaftNode;
 use super::probes::BrokenLinks;
+use super::{RaftNode, storage_conditions};
 use crate::replica::Replica;
 
 /// Timeout for purging the log of one group.
@@ -16,7 +16,6 @@ const COMPACTION_TIMEOUT: Duration = Duration::from_secs(30);
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Idle groups rarely need maintenance, and may be thousands.
 const ROUNDS_PER_IDLE_ROUND: u32 = 4;
-const DEAD_SPACE_CONDITION: &str = "dead-space";
 
 impl RaftNode {
     /// Runs until the node is dropped. The disk is monitored by a separate task, because the other tasks may have
@@ -60,23 +59,9 @@ impl RaftNode {
                 stalled.as_secs()
             ));
         }
-        self.check_dead_space();
+        storage_conditions::update(&self.storage, self.conditions());
         self.check_strained_disk().await;
         self.check_clock().await;
-    }
-
-    fn check_dead_space(&self) {
-        let space = self.storage.dead_space();
-        if space.is_excessive() {
-            let message = format!(
-                "deleted and expired records still occupy {} MiB in files that partitions share; live records outside the journal have {} MiB",
-                space.dead_bytes >> 20,
-                space.live_bytes >> 20
-            );
-            self.conditions().raise(DEAD_SPACE_CONDITION, "", message);
-        } else {
-            self.conditions().clear(DEAD_SPACE_CONDITION, "");
-        }
     }
 
     async fn maintain_groups(&self, includes_idle: bool) {

@@ -20,6 +20,7 @@ mod recent_writes;
 mod replacement;
 mod replication;
 mod round_clock;
+mod storage_conditions;
 mod timer;
 mod timers;
 

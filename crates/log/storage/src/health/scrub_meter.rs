@@ -1,6 +1,10 @@
 //! The progress of the scrub.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use flotilla_types::RaftGroupId;
+use parking_lot::Mutex;
 
 /// Statistics of the scrub since the start.
 #[derive(Default)]
@@ -8,6 +12,8 @@ pub(crate) struct ScrubMeter {
     bytes: AtomicU64,
     passes: AtomicU64,
     pass_bytes: AtomicU64,
+    /// The groups that the scrub has given up on, until it has read them or they are gone.
+    pub(crate) skipped: Mutex<BTreeSet<RaftGroupId>>,
 }
 
 impl ScrubMeter {

@@ -82,7 +82,7 @@ impl Scrub {
                 self.pass = None;
                 self.bookmark.remove(&self.engine);
                 self.next_read = self.next_pass;
-                tracing::info!("the scrub has read all stored data");
+                tracing::info!("the scrub has ended a pass");
             }
             // Fatal errors were already reported where they occurred.
             Err(error) => {

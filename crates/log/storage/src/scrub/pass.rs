@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use flotilla_types::LogIndex;
+use flotilla_types::{LogIndex, RaftGroupId};
 
 use crate::engine::Engine;
 use crate::error::StorageError;
@@ -14,17 +14,23 @@ use crate::tables::values::{ScrubPosition, UnreadEntries};
 
 /// Maximum bytes that are read of a group at a time.
 const CHUNK_BYTES: usize = 256 << 10;
+/// After this many failed reads in a row, the rest of a group is skipped, so that it cannot keep the scrub from all others.
+const ATTEMPTS_MAX: u32 = 6;
 
 /// What the pass has yet to read.
 pub(super) struct Pass {
     journal: Option<FileCheck>,
     /// Sorted by group.
     groups: VecDeque<UnreadEntries>,
+    failed_attempts: u32,
 }
 
 impl Pass {
     pub(super) fn begin(engine: &Engine) -> Self {
-        Self::resume(engine, ScrubPosition::Journal { next_file: 0 })
+        let pass = Self::resume(engine, ScrubPosition::Journal { next_file: 0 });
+        let mut skipped = engine.scrub.skipped.lock();
+        skipped.retain(|group| pass.groups.iter().any(|unread| unread.group == *group));
+        pass
     }
 
     pub(super) fn resume(engine: &Engine, position: ScrubPosition) -> Self {
@@ -37,7 +43,11 @@ impl Pass {
                 None
             }
         };
-        Self { journal, groups }
+        Self {
+            journal,
+            groups,
+            failed_attempts: 0,
+        }
     }
 
     /// `None` if nothing is left.
@@ -50,7 +60,7 @@ impl Pass {
         }
     }
 
-    /// Checks the next part and returns its bytes, or `None` at the end. After an error, the next call tries the same part.
+    /// Checks the next part and returns its bytes, or `None` at the end.
     pub(super) fn advance(&mut self, engine: &Engine) -> Result<Option<u64>, StorageError> {
         if let Some(check) = &mut self.journal {
             if let Some(bytes) = engine.journal.check_next(check)? {
@@ -59,12 +69,26 @@ impl Pass {
             self.journal = None;
         }
         while let Some(unread) = self.groups.front_mut() {
-            if let Some(bytes) = read_chunk(engine, unread)? {
-                return Ok(Some(bytes));
+            let group = unread.group;
+            let bytes =
+                read_chunk(engine, unread).inspect_err(|_| self.on_failed_read(engine, group))?;
+            self.failed_attempts = 0;
+            if bytes.is_some() {
+                return Ok(bytes);
             }
+            engine.scrub.skipped.lock().remove(&group);
             self.groups.pop_front();
         }
         Ok(None)
+    }
+
+    fn on_failed_read(&mut self, engine: &Engine, group: RaftGroupId) {
+        self.failed_attempts += 1;
+        if self.failed_attempts == ATTEMPTS_MAX {
+            engine.scrub.skipped.lock().insert(group);
+            self.groups.pop_front();
+            self.failed_attempts = 0;
+        }
     }
 }
 

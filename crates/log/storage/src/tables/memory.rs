@@ -53,6 +53,7 @@ struct State {
     faults: Vec<Fault>,
     is_stopped: bool,
     is_full: bool,
+    unreadable: Option<RaftGroupId>,
 }
 
 #[derive(Clone)]
@@ -159,6 +160,11 @@ impl MemoryTables {
         if let Some((_, act)) = interruption {
             act();
         }
+    }
+
+    /// Makes every read of the sealed entries of a group fail, as a bad sector does.
+    pub fn set_unreadable(&self, group: Option<RaftGroupId>) {
+        self.state.lock().unreadable = group;
     }
 
     /// Flips one bit of a sealed entry, wherever it is stored. Returns false if it is not stored.
@@ -364,6 +370,11 @@ impl Tables for MemoryTables {
 
     fn scan(&self, scan: &EntryScan, visit: &mut EntryVisitor<'_>) -> Result<(), TablesError> {
         let (group, range) = (scan.group, &scan.range);
+        if self.state.lock().unreadable == Some(group) {
+            return Err(TablesError::Failed(Arc::new(io::Error::other(
+                "bad sector",
+            ))));
+        }
         let found = self.look(|state| {
             let wanted = EntryKey::new(group, range.start)..EntryKey::new(group, range.end);
             let select = |values: &BTreeMap<EntryKey, Vec<u8>>| {

@@ -164,6 +164,19 @@ fn data_before_the_position_is_read_again_after_a_restart() {
 }
 
 #[test]
+fn unreadable_group_is_skipped_and_reported_until_it_is_read() {
+    let rig = slowly_scrubbed();
+    let unreadable = RaftGroupId::new(6);
+    rig.tables().set_unreadable(Some(unreadable));
+    scrub(&rig);
+    assert_eq!(rig.storage().unreadable_groups(), [unreadable]);
+    assert_eq!(rig.storage().damaged_groups(), [GROUP]);
+    rig.tables().set_unreadable(None);
+    scrub(&rig);
+    assert_eq!(rig.storage().unreadable_groups(), []);
+}
+
+#[test]
 fn scrub_can_be_disabled() {
     let mut rig = Rig::simulated();
     rig.config.scrub_bytes_per_second = 0;
