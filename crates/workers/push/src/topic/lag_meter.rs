@@ -45,7 +45,13 @@ impl LagMeter {
 
     /// The next measurement, or `None` if it failed or none is in progress. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Measured> {
-        self.tasks.join_next().await?.ok()
+        match self.tasks.join_next().await? {
+            Ok(measured) => Some(measured),
+            Err(error) => {
+                tracing::debug!(subscription = %self.context.subscription, %error, "cannot measure the lag");
+                None
+            }
+        }
     }
 
     /// Applies a measurement. Returns the number of messages that have arrived since the first one.
