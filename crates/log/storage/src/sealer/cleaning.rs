@@ -166,7 +166,7 @@ impl Sealer {
                 *self.engine.dead_space.lock() = space;
             }
             Err(error) => {
-                tracing::warn!(error = %ErrorChain(&error), "cannot measure the space of deleted records");
+                tracing::warn!(error = %ErrorChain(&error), "cannot measure the dead space in shared files");
             }
         }
     }
