@@ -26,7 +26,7 @@ use crate::support::topics::{FIRST, create, name};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The format level of this release. The previous release can have the same one.
-pub(super) const FORMAT_LEVEL: u32 = 3;
+pub(super) const FORMAT_LEVEL: u32 = 4;
 
 pub(super) fn released_binary() -> PathBuf {
     let path = env::var_os("FLOTILLA_RELEASED_BIN");

@@ -15,12 +15,13 @@ use crate::limits::NODE_REPLICAS_MAX;
 /// | 1 | the founding ID of a cluster, initial offsets of groups, groups that are kept longer, clocks in pings, corrected clocks of partitions, references in schemas, groups of Kafka's clients |
 /// | 2 | IDs of topics and producers that differ between clusters, transactions in several log entries, recoveries from a lost majority, appends of producers that a partition has forgotten, leader epochs of committed offsets, long names of groups, settings of topics that only Kafka has, zones, changed replication factors, chosen replicas, owners of subscriptions and connectors, rules for connectors, secrets and transactional ids, transactions of producers, rules that deny, users with passwords, settings of groups, quotas, creators of topics, forgotten message IDs, claims of scheduled messages, instances that await their first check, colons in the ids of instances, verifications of connectors, offsets, signals, kept slots and generations of connectors, later keys of subscriptions, unique ids of pushed messages, skips and canceled redrives of subscriptions, restores, records that are only in the archive |
 /// | 3 | the writers of the archive, retired clusters, restored topics that stay in the archive, points as patches, the order of offset commits, the topic IDs and senders of scheduled messages, more than 4,000 replicas on a node, the level of the founding release, the schema registry, validation by it, rules for subjects |
+/// | 4 | shared segments |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FormatLevel(u32);
 
 impl FormatLevel {
     /// The format level of this release.
-    pub const CURRENT: Self = Self(3);
+    pub const CURRENT: Self = Self(4);
 
     pub const fn new(level: u32) -> Self {
         Self(level)
