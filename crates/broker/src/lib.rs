@@ -34,7 +34,7 @@ pub use self::core::archive::RETIRED_CONDITION;
 pub use crate::api::cluster::NodeReporter;
 pub use crate::broker::Broker;
 pub use crate::core::auth::{AuthConfig, BootstrapKey};
-pub use crate::core::config::{ArchiveConfig, BrokerConfig};
+pub use crate::core::config::{ArchiveConfig, BrokerConfig, GroupExpiryPolicy};
 pub use crate::core::parts::{BrokerParts, RecordRoom};
 pub use crate::core::time::clock::{Clock, SystemClock};
 pub use crate::serving::{peer_server, public_server};

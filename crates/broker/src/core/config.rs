@@ -13,6 +13,7 @@ use flotilla_types::{ClusterId, NodeAddresses};
 use crate::core::auth::AuthConfig;
 use crate::limits::{
     GROUP_EXPIRY_MS, NODE_PRODUCE_BYTES_IN_FLIGHT_MAX, TRANSACTION_TIMEOUT_MS_MAX,
+    TRANSACTIONAL_ID_EXPIRY_MS,
 };
 
 /// Configuration of one node's broker.
@@ -62,13 +63,25 @@ pub struct BrokerConfig {
     /// Maximum number of partitions led by this node whose replicas are moved concurrently. At least 1; default
     /// 4.
     pub moves_max: usize,
-    /// Minimum time for which a consumer group without members and offset commits is kept. It is never deleted
-    /// before the records that its offsets refer to. Milliseconds; default one week.
+    /// Minimum time for which a consumer group without members and offset commits is kept. Milliseconds; default one week.
     pub group_expiry_ms: u64,
+    /// Default: [`GroupExpiryPolicy::KeepUnread`].
+    pub group_expiry_policy: GroupExpiryPolicy,
+    /// Time without use after which a transactional id is forgotten. Milliseconds; default one week.
+    pub transactional_id_expiry_ms: u64,
     /// Maximum timeout that a producer may set for its transactions. Milliseconds; default 900,000.
     pub transaction_timeout_ms_max: u32,
     /// Timeout for completing produce requests in progress when the node stops. Milliseconds; default 5,000.
     pub shutdown_limit_ms: u64,
+}
+
+/// Decides about a consumer group that is past its expiry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupExpiryPolicy {
+    /// The group stays for the retention of its topics. Near the limit of groups, it stays only if it has unread records.
+    KeepUnread,
+    /// The group is deleted, as in Kafka.
+    Unconditional,
 }
 
 /// The bucket or directory that has a copy of everything. It must be the same on all nodes.
@@ -107,6 +120,8 @@ impl BrokerConfig {
             leader_balance_patience_ms: 10_000,
             moves_max: 4,
             group_expiry_ms: GROUP_EXPIRY_MS,
+            group_expiry_policy: GroupExpiryPolicy::KeepUnread,
+            transactional_id_expiry_ms: TRANSACTIONAL_ID_EXPIRY_MS,
             transaction_timeout_ms_max: TRANSACTION_TIMEOUT_MS_MAX,
             shutdown_limit_ms: 5_000,
         }

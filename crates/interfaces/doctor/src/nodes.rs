@@ -20,12 +20,14 @@ const DISK_FREE_PERCENT_MIN: u64 = 15;
 const CERTIFICATE_WARNING: Duration = Duration::from_secs(14 * 86_400);
 const CERTIFICATE_CRITICAL: Duration = Duration::from_secs(86_400);
 /// Clients would be treated differently by each node if these differed.
-const SHARED_SETTINGS: [&str; 10] = [
+const SHARED_SETTINGS: [&str; 12] = [
     "audit.",
     "console.",
     "auth.",
     "outbound.",
     "broker.group_expiry_ms",
+    "broker.group_expiry_policy",
+    "broker.transactional_id_expiry_ms",
     "broker.transaction_timeout_ms_max",
     "http.allowed_origins",
     "kafka.create_topics",

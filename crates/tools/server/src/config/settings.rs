@@ -287,9 +287,17 @@ settings! {
          same time.";
     BROKER_GROUP_EXPIRY_MS: Number = Number::milliseconds(60_000, 10 * 365 * 24 * HOUR_MS),
         "broker.group_expiry_ms", default Some(&"604800000"),
-        "Minimum time for which a consumer group without members and offset commits is kept. A group is never \
-         deleted while one of its topics still has records that the group has not read. All nodes of a cluster \
-         should have the same value.";
+        "Minimum time for which a consumer group without members and offset commits is kept. After it, \
+         broker.group_expiry_policy applies. All nodes of a cluster should have the same value.";
+    BROKER_GROUP_EXPIRY_POLICY: Choice = Choice(&["keep_unread", "unconditional"]),
+        "broker.group_expiry_policy", default Some(&"keep_unread"),
+        "With keep_unread, a group that is past broker.group_expiry_ms stays until it has also been unused for the retention of its \
+         topics. Near the limit of groups, it stays only if it has unread records. With unconditional, it is deleted \
+         even if it has unread records, as in Kafka. All nodes of a cluster should have the same value.";
+    BROKER_TRANSACTIONAL_ID_EXPIRY_MS: Number = Number::milliseconds(300_000, 10 * 365 * 24 * HOUR_MS),
+        "broker.transactional_id_expiry_ms", default Some(&"604800000"),
+        "Time without use after which a transactional id is forgotten, the same on all nodes. A transaction of one call \
+         that is repeated after this time is committed again. Kafka calls it transactional.id.expiration.ms.";
     BROKER_TRANSACTION_TIMEOUT_MS_MAX: Number = Number::milliseconds(60_000, 24 * HOUR_MS),
         "broker.transaction_timeout_ms_max", default Some(&"900000"),
         "Maximum timeout of a transaction, the same on all nodes. Kafka calls it transaction.max.timeout.ms.";

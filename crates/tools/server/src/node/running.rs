@@ -288,6 +288,8 @@ fn broker_config(
         moves_max: limits.moves_max,
         zone: config.zone.clone(),
         group_expiry_ms: limits.group_expiry_ms,
+        group_expiry_policy: limits.group_expiry_policy,
+        transactional_id_expiry_ms: limits.transactional_id_expiry_ms,
         transaction_timeout_ms_max: limits.transaction_timeout_ms_max,
         shutdown_limit_ms: u64::try_from(shutdown_limit_ms).unwrap_or(u64::MAX),
         join: join(config),
