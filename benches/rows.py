@@ -227,6 +227,7 @@ ROWS = (
     driven("scheduled", "Delay of scheduled messages", "features"),
     driven("registry", "Expiry of a lease in the service registry", "features"),
     driven("monitoring", "Cost of monitoring", "features"),
+    driven("idle-groups", "Cost of abandoned consumer groups", "features"),
     driven("capture", "Change capture, beside `pg_recvlogical` and Debezium", "postgres"),
     driven("capture-avro", "Change capture as Avro, beside JSON", "postgres"),
     driven("capture-copy", "Initial copy while its node is killed", "postgres"),

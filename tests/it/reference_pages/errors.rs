@@ -74,7 +74,7 @@ const ACTIONS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::GroupFull,
-        "Delete groups that are not used any more, or distribute the members over several groups.",
+        "Delete unused groups or set `broker.group_expiry_policy` to `unconditional`. If one group is full, distribute the members over several groups.",
     ),
     (
         ErrorCode::GroupNotEmpty,
