@@ -285,6 +285,14 @@ groups:
           summary: 'Node {{ $labels.instance }} cannot read some of its records'
           description: 'Its disk may be failing. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#slow-or-failing-disks'
+      - alert: FlotillaScrubOverdue
+        expr: flotilla_storage_scrub_overdue_seconds > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The scrub of node {{ $labels.instance }} is {{ $value | humanizeDuration }} overdue'
+          description: 'Damaged data is found later than planned. Raise `storage.scrub_bytes_per_second`. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#scrub'
       - alert: FlotillaConnectionsExhausted
         expr: flotilla_node_conditions{kind="connections-exhausted"} > 0
         labels: {severity: warning}

@@ -265,6 +265,15 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaMemoryShort"}', value: 1}]
+  - name: ScrubOverdue
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_storage_scrub_overdue_seconds{instance="late"}', values: '0+60x60'}
+      - {series: 'flotilla_storage_scrub_overdue_seconds{instance="on-time"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaScrubOverdue"}', value: 1}]
   - name: CertificateExpires
     interval: 1m
     input_series:

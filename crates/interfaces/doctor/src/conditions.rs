@@ -63,6 +63,12 @@ const KINDS: &[Kind] = &[
         command: "sudo systemctl reload flotilla",
     },
     Kind {
+        code: "certificate-expires",
+        severity: Severity::Warning,
+        advice: "renew it, or remove it if it is no longer used: see \"Certificates\" in the runbooks",
+        command: "",
+    },
+    Kind {
         code: "clock-jumped",
         severity: Severity::Warning,
         advice: "correct the clocks if they are wrong; only if they are right, confirm them, which deletes the records that are too old by now",
@@ -147,7 +153,10 @@ const UNKNOWN: Kind = Kind {
 };
 
 pub(crate) fn examine(findings: &mut Findings, conditions: &[NodeCondition]) {
-    for condition in conditions {
+    for condition in conditions
+        .iter()
+        .filter(|condition| !is_about_own_chain(condition))
+    {
         let known = KINDS.iter().find(|kind| kind.code == condition.kind);
         let kind = known.unwrap_or(&UNKNOWN);
         let problem = format!("node {}: {}", condition.node, condition.message);
@@ -157,6 +166,12 @@ pub(crate) fn examine(findings: &mut Findings, conditions: &[NodeCondition]) {
                 .remedy(kind.advice, kind.command);
         });
     }
+}
+
+/// Whether it names a certificate that its node presents. The finding `certificate` shows it.
+pub(crate) fn is_about_own_chain(condition: &NodeCondition) -> bool {
+    condition.kind == "certificate-expires"
+        && matches!(condition.subject.as_str(), "node" | "public")
 }
 
 /// The findings that follow from an error, with its causes, that has prevented the examination. Empty if there are none.

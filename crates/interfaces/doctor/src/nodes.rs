@@ -8,6 +8,7 @@ use flotilla_client::admin::{ClusterDescription, ClusterSurvey, NodeDescription,
 use flotilla_types::internal_names::PREFIX;
 
 use crate::command::about;
+use crate::conditions::is_about_own_chain;
 use crate::duration::roughly;
 use crate::findings::{Findings, Severity};
 use crate::recoveries;
@@ -344,11 +345,18 @@ fn examine_certificate(findings: &mut Findings, survey: &ClusterSurvey, report: 
         } else {
             format!("expires in {}", roughly(left))
         };
-        let finding = findings.add(
-            severity,
-            "certificate",
-            format!("a certificate of node {node} {when}"),
-        );
+        let conditions = survey.conditions.iter().flatten();
+        let named: Vec<_> = conditions
+            .filter(|condition| condition.node == node && is_about_own_chain(condition))
+            .map(|condition| condition.message.as_str())
+            .collect();
+        // Nodes of earlier releases do not name the certificate.
+        let problem = if named.is_empty() {
+            format!("a certificate of node {node} {when}")
+        } else {
+            format!("node {node}: {}", named.join("; "))
+        };
+        let finding = findings.add(severity, "certificate", problem);
         finding.remedy(
             "replace its files, and let the node read them",
             "sudo systemctl reload flotilla",
