@@ -372,8 +372,14 @@ async fn report_aborted<W: World>(
     world: &W,
     error: anyhow::Error,
 ) -> anyhow::Result<ExitCode> {
-    std::fs::create_dir_all(&run.out)?;
-    world.keep_logs(&run.out).await?;
+    let keep_logs = async {
+        std::fs::create_dir_all(&run.out)?;
+        world.keep_logs(&run.out).await?;
+        anyhow::Ok(())
+    };
+    if let Err(error) = keep_logs.await {
+        println!("the logs of the nodes cannot be kept: {error:#}");
+    }
     let failures = world.panics().await;
     if failures.is_empty() {
         return Err(error);
