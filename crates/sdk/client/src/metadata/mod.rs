@@ -1,6 +1,7 @@
 //! Keeps the [`ClusterView`] up to date. Metadata is requested when it is needed, by one task at a time.
 
 mod request;
+mod used_topics;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,10 +10,11 @@ use std::time::Duration;
 use flotilla_protocol::{ApiError, ClusterOrigin, LeaderHint, v1};
 use flotilla_types::{ErrorCode, NodeId, PartitionIndex, TopicId, TopicName};
 use futures::future::BoxFuture;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use tokio::time::{Instant, timeout_at};
 
 use self::request::ask;
+use self::used_topics::UsedTopics;
 use crate::backoff::Backoff;
 use crate::channels::{Channels, more_telling};
 use crate::cluster_view::{ClusterView, TopicView};
@@ -33,8 +35,7 @@ pub(crate) struct Metadata {
     known: RwLock<Known>,
     /// Held by the task that requests metadata.
     asking: tokio::sync::Mutex<()>,
-    /// Topics that this client has used.
-    topics: Mutex<BTreeSet<TopicName>>,
+    topics: UsedTopics,
     unreachable: Unreachable,
 }
 
@@ -70,7 +71,7 @@ impl Metadata {
             channels,
             known: RwLock::default(),
             asking: tokio::sync::Mutex::default(),
-            topics: Mutex::default(),
+            topics: UsedTopics::default(),
             unreachable: Unreachable::default(),
         }
     }
@@ -104,10 +105,10 @@ impl Metadata {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Arc<TopicView>, ClientError>> {
         Box::pin(async move {
-            let newly_used = self.topics.lock().insert(topic.clone());
+            let newly_used = self.topics.insert(topic);
             let view = self.ask_for_topic(topic, deadline).await;
             if newly_used && view.is_err() {
-                self.topics.lock().remove(topic);
+                self.topics.remove(topic);
             }
             view
         })
@@ -145,7 +146,7 @@ impl Metadata {
             if let Some(view) = self.fresh_topic(topic) {
                 return Ok(view);
             }
-            let newly_used = self.topics.lock().insert(topic.clone());
+            let newly_used = self.topics.insert(topic);
             // Another task may have just sent a request, but for other topics.
             for _ in 0..2 {
                 self.refresh(self.version(), deadline).await?;
@@ -153,7 +154,7 @@ impl Metadata {
                     Some(Ok(view)) => return Ok(Arc::clone(view)),
                     Some(Err(error)) => {
                         if newly_used {
-                            self.topics.lock().remove(topic);
+                            self.topics.remove(topic);
                         }
                         return Err(error.clone().into());
                     }
@@ -178,7 +179,12 @@ impl Metadata {
         partition: PartitionIndex,
     ) -> Result<Option<RequestTarget>, ApiError> {
         let view = self.view();
-        let leader = view.leader_address(topic, partition)?;
+        let leader = view.leader_address(topic, partition);
+        if !matches!(leader, Ok(Some(_))) {
+            // The topic may have expired here after its deletion, and exist again.
+            self.topics.insert(topic);
+        }
+        let leader = leader?;
         let forwarding_node = match (self.config.routing, leader) {
             (Routing::ThroughBootstrap, _) => self.addresses().into_iter().next(),
             (Routing::ToLeaders, None) => {
@@ -358,7 +364,7 @@ impl Metadata {
             if nth > 0 && Instant::now() >= deadline {
                 break;
             }
-            let topics = self.topics.lock().clone();
+            let topics = self.topics.names();
             let attempts = addresses.len() - nth;
             let timeout = share_of(deadline, attempts, self.config.attempt_timeout);
             match ask(&self.channels, address, &topics, timeout).await {
@@ -484,6 +490,9 @@ impl Metadata {
         if let Some(origin) = origin {
             self.channels.expect_cluster(origin);
         }
+        self.topics.expire(|topic| {
+            matches!(view.topic(topic), Some(Err(error)) if error.code == ErrorCode::UnknownTopic)
+        });
         known.view = Arc::new(view);
         known.version = Version(known.version.0 + 1);
         known.asked_at = Some(Instant::now());

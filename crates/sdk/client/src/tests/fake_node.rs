@@ -36,8 +36,10 @@ impl Metadata for FakeNode {
     ) -> Result<Response<v1::GetMetadataResponse>, Status> {
         let state = self.shared.state();
         let mut names = request.into_inner().topics;
+        assert!(names.len() <= flotilla_protocol::limits::TOPICS_PER_REQUEST_MAX);
         if names.is_empty() {
             names = state.topics.keys().cloned().collect();
+            names.retain(|name| !name.starts_with("_flotilla."));
         }
         let nodes = state.addresses.iter().enumerate();
         Ok(Response::new(v1::GetMetadataResponse {

@@ -10,6 +10,7 @@ mod fake_jobs;
 mod fake_node;
 mod groups;
 mod jobs;
+mod metadata;
 mod partition_log;
 mod produce;
 mod produce_chaos;
