@@ -94,7 +94,9 @@ pub(crate) struct Waiting {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Queues {
     numbers: HashMap<ScheduleQueue, u32>,
-    all: Vec<Queue>,
+    /// None of them is empty.
+    all: BTreeMap<u32, Queue>,
+    last_number: u32,
 }
 
 /// The waiting messages of one sender for one topic.
@@ -111,22 +113,40 @@ impl Queues {
         if let Some(number) = self.numbers.get(name) {
             return *number;
         }
-        let number = self.all.len() as u32;
+        while self.all.contains_key(&self.last_number) {
+            self.last_number = self.last_number.wrapping_add(1);
+        }
+        let number = self.last_number;
         self.numbers.insert(name.clone(), number);
-        self.all.push(Queue {
-            name: name.clone(),
-            messages: BTreeSet::new(),
-            bytes: 0,
-        });
+        self.all.insert(
+            number,
+            Queue {
+                name: name.clone(),
+                messages: BTreeSet::new(),
+                bytes: 0,
+            },
+        );
         number
     }
 
     fn of(&self, waiting: &Waiting) -> &Queue {
-        &self.all[waiting.queue as usize]
+        &self.all[&waiting.queue]
     }
 
     fn of_mut(&mut self, waiting: &Waiting) -> &mut Queue {
-        &mut self.all[waiting.queue as usize]
+        let queue = self.all.get_mut(&waiting.queue);
+        queue.expect("invariant: a waiting message has a queue")
+    }
+
+    fn remove(&mut self, id: Id, waiting: &Waiting) {
+        let queue = self.of_mut(waiting);
+        queue.messages.remove(&(waiting.due_ms, id));
+        queue.bytes -= waiting.size.bytes();
+        if queue.messages.is_empty()
+            && let Some(empty) = self.all.remove(&waiting.queue)
+        {
+            self.numbers.remove(&empty.name);
+        }
     }
 }
 
@@ -181,14 +201,14 @@ impl Index {
     }
 
     pub(crate) fn insert(&mut self, message: &Added, offset: Offset) {
+        // A message can be found twice, if it was copied twice.
+        self.remove(message.id);
         let waiting = Waiting {
             due_ms: message.due_ms,
             offset,
             queue: self.queues.number(&message.queue),
             size: message.size,
         };
-        // A message can be found twice, if it was copied twice.
-        self.remove(message.id);
         self.waiting.insert(message.id, waiting);
         self.canceled.remove(&message.id);
         self.unmeasured += usize::from(message.size == Size::UNKNOWN);
@@ -199,9 +219,7 @@ impl Index {
 
     fn remove(&mut self, id: Id) {
         if let Some(waiting) = self.waiting.remove(&id) {
-            let queue = self.queues.of_mut(&waiting);
-            queue.messages.remove(&(waiting.due_ms, id));
-            queue.bytes -= waiting.size.bytes();
+            self.queues.remove(id, &waiting);
             self.unmeasured -= usize::from(waiting.size == Size::UNKNOWN);
         }
     }
@@ -242,16 +260,12 @@ impl Index {
 
     /// The queues with waiting messages, each with its messages in the order of their ids.
     pub(crate) fn by_queue(&self) -> impl Iterator<Item = (&ScheduleQueue, Vec<(Id, &Waiting)>)> {
-        let queues = &self.queues.all;
-        let lists = queues
-            .iter()
-            .map(|queue| Vec::with_capacity(queue.messages.len()));
-        let mut lists: Vec<Vec<_>> = lists.collect();
+        let mut lists: BTreeMap<u32, Vec<_>> = BTreeMap::new();
         for (id, waiting) in &self.waiting {
-            lists[waiting.queue as usize].push((*id, waiting));
+            lists.entry(waiting.queue).or_default().push((*id, waiting));
         }
-        let named = queues.iter().map(|queue| &queue.name).zip(lists);
-        named.filter(|(_, messages)| !messages.is_empty())
+        let lists = lists.into_iter();
+        lists.map(|(number, messages)| (&self.queues.all[&number].name, messages))
     }
 
     /// The current offset of a waiting message.
@@ -261,15 +275,12 @@ impl Index {
 
     /// The queues with waiting messages.
     pub(crate) fn queues(&self) -> impl Iterator<Item = &Queue> {
-        self.queues
-            .all
-            .iter()
-            .filter(|queue| !queue.messages.is_empty())
+        self.queues.all.values()
     }
 
     /// The topic of each queue, and when its next message is due.
     pub(crate) fn next_due(&self) -> impl Iterator<Item = (&TopicName, i64)> {
-        let queues = self.queues.all.iter();
+        let queues = self.queues();
         queues.filter_map(|queue| Some((&queue.name.topic, queue.messages.first()?.0)))
     }
 
@@ -430,6 +441,9 @@ mod tests {
             prop_assert_eq!(index.len(), model.len());
             let total: usize = index.queues().map(|queue| queue.messages.len()).sum();
             prop_assert_eq!(total, model.len());
+            let names: BTreeSet<_> = model.values().map(|(name, _)| *name).collect();
+            prop_assert_eq!(index.queues().count(), names.len());
+            prop_assert_eq!(index.queues.numbers.len(), names.len());
             for (id, (name, due_ms)) in model {
                 prop_assert_eq!(index.find(id), Some(added(id.get(), name, due_ms)));
             }
