@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_client::admin::DetailedSubscription;
-use flotilla_client::{Admin, WorkName};
+use flotilla_client::{Admin, WorkName, dead_letter_topic};
 
 use crate::access::OwnerArgs;
 use crate::context::Context;
@@ -137,7 +137,12 @@ pub(crate) async fn run(
             queues::leases(name, &global.connect().await?, format, output).await
         }
         SubscriptionCommand::Delete(args) => {
-            let question = format!("Delete subscription {} (y/n)", args.name);
+            let extent = if args.delete_dead_letters {
+                " and its dead letters"
+            } else {
+                ""
+            };
+            let question = format!("Delete subscription {}{extent} (y/n)", args.name);
             if !args
                 .confirmation
                 .is_given(&question, prompt(user, output, ""))
@@ -233,5 +238,16 @@ async fn delete(
         "delete subscription {}",
         args.name
     )))?;
+    let topic = dead_letter_topic(&args.name);
+    if args.delete_dead_letters {
+        let deleted = admin.delete_topic(&topic).await;
+        deleted.map_err(CommandError::cluster(format!(
+            "delete topic {topic} after deleting its subscription"
+        )))?;
+    } else if matches!(format, OutputFormat::Table) {
+        output.note(format_args!(
+            "the dead-letter topic stays: `flotilla topic delete {topic}` deletes it"
+        ));
+    }
     render::requested(&args.name, "deleted", format, output)
 }
