@@ -79,6 +79,7 @@ impl Broker {
             node.clone(),
             api.jobs.clone(),
         ));
+        node.spawn_loop(crate::controllers::capacity::run(api.clone()));
         node.spawn_loop(upkeep::run(node.clone()));
         node.spawn_loop(zone::run(node.clone()));
         node.spawn_loop(metadata_members::run(node.clone()));

@@ -3,7 +3,7 @@
 use flotilla_batch::limits::BATCH_BYTES_MAX;
 use flotilla_protocol::limits::{GRPC_MESSAGE_BYTES_MAX, PACKED_BATCH_BYTES_MAX};
 use flotilla_schema::limits::SCHEMA_BYTES_MAX;
-use flotilla_state::limits::{ACCESS_RULE_BYTES_MAX, SCHEMA_VERSIONS_MAX};
+use flotilla_state::limits::{ACCESS_RULE_BYTES_MAX, TOPIC_SCHEMA_BYTES_MAX};
 
 /// Maximum size of a question to the owner of a job, in bytes.
 pub(crate) const JOB_QUESTION_BYTES_MAX: usize = 64 << 10;
@@ -98,7 +98,7 @@ pub(crate) const JOB_REPORT_BYTES_MAX: usize = 64 << 10;
 
 const _: () = assert!(ACCESS_RULE_BYTES_MAX < METADATA_COMMAND_BYTES_MAX);
 const _: () = assert!(SCHEMA_BYTES_MAX < METADATA_COMMAND_BYTES_MAX);
-const _: () = assert!(SCHEMA_VERSIONS_MAX * SCHEMA_BYTES_MAX < GRPC_MESSAGE_BYTES_MAX);
+const _: () = assert!(2 * TOPIC_SCHEMA_BYTES_MAX <= GRPC_MESSAGE_BYTES_MAX);
 const _: () = assert!(METADATA_COMMAND_BYTES_MAX <= BATCH_BYTES_MAX);
 const _: () = assert!(PACKED_BATCH_BYTES_MAX < GRPC_RECEIVED_BYTES_DEFAULT);
 

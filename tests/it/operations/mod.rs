@@ -3,6 +3,7 @@
 mod archive;
 mod backup;
 mod command_line;
+mod growth;
 mod health;
 mod memory;
 mod memory_load;

@@ -35,3 +35,10 @@ as_bytes!(
     v1::TraceDeliveryResponse,
     v1::Verification
 );
+
+impl crate::internal::v1::Point {
+    /// The length of [`Self::to_bytes`].
+    pub fn encoded_bytes(&self) -> usize {
+        self.encoded_len()
+    }
+}

@@ -144,8 +144,10 @@ pub(crate) async fn work_states<R>(
     origin: &Origin,
     read: impl Fn(&[u8]) -> Option<R>,
 ) -> Result<BTreeMap<String, R>, ApiError> {
-    let listed = jobs.list(&Origin::node_with(origin.copy_note())).await?;
-    let owned = listed.parts.into_iter().filter(|job| job.owner.is_some());
+    let listed = jobs
+        .list_owned(&Origin::node_with(origin.copy_note()))
+        .await?;
+    let owned = listed.parts.into_iter();
     let reports = owned.filter_map(|job| Some((job.name, read(job.report.as_deref()?)?)));
     Ok(reports.collect())
 }

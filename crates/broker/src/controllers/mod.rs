@@ -3,6 +3,7 @@
 
 pub(crate) mod archive;
 pub(crate) mod audit_writer;
+pub(crate) mod capacity;
 pub(crate) mod clocks;
 pub(crate) mod compaction;
 pub(crate) mod coordinators;

@@ -197,18 +197,21 @@ pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError
              replication factor"
         }
         MetadataRejection::NodeFull { .. } => {
-            "start more nodes, use fewer partitions, or delete unused topics"
+            "start more nodes, use fewer partitions, or delete unused topics, such as the dead-letter topics (NAME_errors) of \
+             deleted subscriptions"
         }
         MetadataRejection::OtherPast { .. } => {
             "the data directory was wiped or is an old copy: to rebuild the node from the others, create the \
              file restored.signal in this directory, and start the node again"
         }
-        MetadataRejection::SchemasTooLarge { .. } => "delete unused topics",
+        MetadataRejection::SchemasTooLarge { .. } => {
+            "delete unused topics, or delete subjects permanently"
+        }
         MetadataRejection::TooManyAccessRules { .. } => "combine rules by using * or a scope",
         MetadataRejection::TooManyGroupSettings => "reset those of unused groups",
         MetadataRejection::TooManyKeys => "delete unused keys",
         MetadataRejection::TooManySchemas { .. } => {
-            "create a new topic for records with a different schema"
+            "upgrade all nodes, or continue in a new topic with the schema registry, whose versions can be deleted"
         }
         MetadataRejection::TopicProtected { .. } => {
             "set the topic's `protected` key to false first"

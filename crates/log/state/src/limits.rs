@@ -78,8 +78,10 @@ pub const COORDINATOR_PARTICIPANTS_MAX: usize = 500_000;
 /// Maximum number of producers whose last transaction with offsets a coordinator remembers.
 pub const COORDINATOR_ENDED_PRODUCERS_MAX: usize = 10_000;
 
-/// Maximum number of versions of one topic's schema.
-pub const SCHEMA_VERSIONS_MAX: usize = 100;
+/// Maximum number of versions of one topic's schema. Below format level 4, it is 100.
+pub const SCHEMA_VERSIONS_MAX: usize = 10_000;
+/// Maximum total size of the versions of one topic's schema, in bytes. They are listed in one response.
+pub const TOPIC_SCHEMA_BYTES_MAX: usize = 8 << 20;
 /// Maximum total size of the schemas of all topics and subjects in a cluster, in bytes.
 pub const CLUSTER_SCHEMA_BYTES_MAX: usize = 64 << 20;
 /// Maximum size of the subjects and schemas that one principal has registered, in bytes. Administrators have no such limit.

@@ -1,7 +1,7 @@
 //! Status of a capture, for the list of connectors, metrics and the log.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flotilla_client::admin::{ChangeCounts, ConnectorPhase, ConnectorState, TableCopy};
@@ -106,6 +106,7 @@ struct Inner {
     paused_version: watch::Sender<u64>,
     /// It has stopped because it has nothing more to do.
     is_finished: AtomicBool,
+    progress_bytes: AtomicU64,
     /// The connector has dropped its slot on request.
     is_slot_dropped: AtomicBool,
     /// The publication did not exist for some time.
@@ -187,6 +188,7 @@ impl Report {
             slot: watch::Sender::default(),
             paused_version: watch::Sender::default(),
             is_finished: AtomicBool::new(false),
+            progress_bytes: AtomicU64::new(0),
             is_slot_dropped: AtomicBool::new(false),
             had_no_publication: AtomicBool::new(false),
             gap: Mutex::default(),
@@ -429,9 +431,14 @@ impl Report {
         gauge!(RUNNING, "connector" => label.clone()).set(u8::from(is_running));
         let mut message = write_connector_state(&state);
         message.finished = self.is_finished();
+        message.progress_bytes = self.0.progress_bytes.load(Ordering::Relaxed);
         self.0.verifications.note_phase(state.phase, &state.detail);
         (message.verification, message.differing_keys) = self.0.verifications.last();
         gauge!(FINISHED, "connector" => label).set(u8::from(message.finished));
         self.0.ownership.report(message.to_bytes());
+    }
+
+    pub(crate) fn note_progress_bytes(&self, bytes: u64) {
+        self.0.progress_bytes.store(bytes, Ordering::Relaxed);
     }
 }

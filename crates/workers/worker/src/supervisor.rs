@@ -163,11 +163,8 @@ impl<W: Work> Supervisor<W> {
 
     /// The jobs that have an owner. If they are unknown, none: acquiring one that is owned changes nothing.
     async fn owned(&self) -> BTreeSet<JobName> {
-        match timeout(COORDINATOR_TIMEOUT, self.client.jobs().list()).await {
-            Ok(Ok(listed)) => {
-                let owned = listed.into_iter().filter(|job| job.owner.is_some());
-                return owned.map(|job| job.job).collect();
-            }
+        match timeout(COORDINATOR_TIMEOUT, self.client.jobs().list_owned()).await {
+            Ok(Ok(owned)) => return owned.into_iter().map(|job| job.job).collect(),
             Ok(Err(error)) => tracing::debug!(%error, "it is unknown which jobs are free"),
             Err(_) => tracing::debug!("the list of jobs takes too long"),
         }

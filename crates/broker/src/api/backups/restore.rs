@@ -9,7 +9,7 @@ use flotilla_state::ImagePart;
 use flotilla_state::metadata::{
     ArchiveInfo, ArchiveInfoCommand, ArchiveStanding, Graft, MetadataCommand, MetadataOutcome,
     MetadataState, Restore, RestoreCommand, RestorePlan, RestoreScope, RestoreSource,
-    RestoredTopic,
+    RestoredTopic, Topic,
 };
 use flotilla_types::{ErrorCode, TopicId};
 use futures::future::BoxFuture;
@@ -99,6 +99,15 @@ pub(crate) fn begin_restore<'a>(
             .map_err(|rejection| errors::from_metadata_rejection(&rejection))?;
         if saved.uses_subjects() {
             node.require_subjects().await?;
+        }
+        let versions_max = Topic::schema_versions_max(state.format_level());
+        if saved
+            .topics()
+            .any(|topic| topic.schemas.len() > versions_max)
+        {
+            let feature = "a backup with more than 100 versions of a schema";
+            node.require_level(Topic::MANY_SCHEMAS_LEVEL, feature)
+                .await?;
         }
         let mut plan = plan(node, request, &saved, promoting);
         if restore

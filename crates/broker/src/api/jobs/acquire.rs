@@ -143,7 +143,16 @@ impl Acquisition<'_> {
         if let JobCommand::Acquire { now, .. } = command {
             *now = self.node.now();
         }
-        let count = match propose(self.coordinator, command.clone()).await? {
+        let mut outcome = propose(self.coordinator, command.clone()).await;
+        if matches!(&outcome, Err(error) if error.code == ErrorCode::CoordinatorFull) {
+            // Without an eviction, another request may have made room.
+            if let Some(eviction) = self.coordinator.look(|state| state.jobs().plan_eviction()) {
+                let evicted = propose(self.coordinator, eviction).await?;
+                tracing::info!(?evicted, "jobs without an owner make room for new ones");
+            }
+            outcome = propose(self.coordinator, command.clone()).await;
+        }
+        let count = match outcome? {
             JobOutcome::Acquired { token_count } => token_count,
             outcome => unreachable!("invariant: who asks for a job gets it or not: {outcome:?}"),
         };

@@ -1,4 +1,6 @@
-//! Lists all jobs, with and without an owner.
+//! Lists jobs.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_protocol::v1;
@@ -12,26 +14,39 @@ use crate::api::sessions::Sessions;
 use crate::core::coordinators::{Listed, Listing};
 use crate::core::node::Node;
 
+pub(crate) struct JobQuery {
+    pub(super) sessions: Arc<Sessions>,
+    pub(super) request: v1::ListJobsRequest,
+}
+
 impl Listing for v1::Job {
     type Request = v1::ListJobsRequest;
-    type Source = Sessions;
+    type Source = JobQuery;
 
-    fn led(node: &Node, sessions: &Sessions, coordinator: &Coordinator) -> Option<Vec<Self>> {
+    fn request(query: &JobQuery) -> Self::Request {
+        query.request
+    }
+
+    fn led(node: &Node, query: &JobQuery, coordinator: &Coordinator) -> Option<Vec<Self>> {
         let number = number_of(node, coordinator).ok()?;
-        let reports = sessions.reports(coordinator);
+        let reports = query.sessions.reports(coordinator);
         Some(coordinator.look(|state| {
-            let jobs = state.jobs().jobs().map(|(name, job)| {
+            let message = |(name, job): (&JobName, &Job)| {
                 let token = FencingToken::of_coordinator(number, job.token_count);
                 let report = reports.get(name).cloned();
                 job_message(name, job, token, report)
-            });
-            jobs.collect()
+            };
+            if query.request.owned_only {
+                state.jobs().owned().map(message).collect()
+            } else {
+                state.jobs().jobs().map(message).collect()
+            }
         }))
     }
 
     /// Without reports, because no owner can have renewed them.
-    fn copied(node: &Node, sessions: &Sessions, coordinator: &Coordinator) -> Option<Vec<Self>> {
-        let mut jobs = Self::led(node, sessions, coordinator)?;
+    fn copied(node: &Node, query: &JobQuery, coordinator: &Coordinator) -> Option<Vec<Self>> {
+        let mut jobs = Self::led(node, query, coordinator)?;
         jobs.iter_mut().for_each(|job| job.report = None);
         Some(jobs)
     }

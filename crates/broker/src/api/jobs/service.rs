@@ -6,7 +6,7 @@ use flotilla_protocol::{ApiError, InternalUse, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::Resource;
 
-use super::list::list_response;
+use super::list::{JobQuery, list_response};
 use super::questions::Questions;
 use crate::api::sessions::Sessions;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
@@ -30,9 +30,25 @@ impl JobService {
         }
     }
 
-    /// All jobs with their reports, regardless of the access of the caller.
-    pub(crate) async fn list(&self, origin: &Origin) -> Result<Listed<v1::Job>, ApiError> {
-        list_coordinated(&self.node, &*self.sessions, origin).await
+    /// The jobs with an owner, and their reports, regardless of the access of the caller.
+    pub(crate) async fn list_owned(&self, origin: &Origin) -> Result<Listed<v1::Job>, ApiError> {
+        self.list(v1::ListJobsRequest { owned_only: true }, origin)
+            .await
+    }
+
+    async fn list(
+        &self,
+        request: v1::ListJobsRequest,
+        origin: &Origin,
+    ) -> Result<Listed<v1::Job>, ApiError> {
+        let sessions = Arc::clone(&self.sessions);
+        let query = JobQuery { sessions, request };
+        let mut listed = list_coordinated::<v1::Job>(&self.node, &query, origin).await?;
+        if request.owned_only {
+            // Nodes of earlier releases list all.
+            listed.parts.retain(|job| job.owner.is_some());
+        }
+        Ok(listed)
     }
 }
 
@@ -63,7 +79,7 @@ impl LocalCall for v1::ListJobsRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
-        let mut listed = service.list(&origin).await?;
+        let mut listed = service.list(self, &origin).await?;
         let sees = |job: &v1::Job| service.node.sees(&origin, Resource::Job(&job.name));
         listed.parts.retain(sees);
         // The report of a subscription quotes responses of its endpoint, which can repeat messages.

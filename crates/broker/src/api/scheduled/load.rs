@@ -81,15 +81,18 @@ fn choose(
 
 /// A job without a report has not started yet, and counts as empty.
 async fn reported(jobs: &JobService) -> Result<Counts, ApiError> {
-    let listed = jobs.list(&Origin::default()).await?;
+    let listed = jobs.list_owned(&Origin::default()).await?;
     Ok(std::array::from_fn(|partition| {
         let name = schedule_job(PartitionIndex::new(partition as u32));
         let job = listed.parts.iter().find(|job| job.name == name.as_str());
         let report = job.and_then(|job| ScheduleAnswer::from_bytes(job.report.clone()?));
-        report.map_or(0, |report| {
-            report.waiting.values().sum::<u64>() + report.queues * QUEUE_WEIGHT
-        })
+        report.as_ref().map_or(0, scheduled_load)
     }))
+}
+
+/// What counts against [`SCHEDULED_PER_PARTITION_MAX`].
+pub(crate) fn scheduled_load(report: &ScheduleAnswer) -> u64 {
+    report.waiting.values().sum::<u64>() + report.queues * QUEUE_WEIGHT
 }
 
 #[cfg(test)]

@@ -23,5 +23,6 @@ mod sizes;
 mod storing;
 mod topics;
 
+pub(crate) use load::scheduled_load;
 pub(crate) use service::ScheduledService;
 pub(crate) use sizes::ScheduledSizes;

@@ -12,6 +12,7 @@ use flotilla_types::limits::{SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN};
 use flotilla_types::{ErrorCode, ServiceType};
 
 use super::descriptions::{VersionRange, read_description, read_error, read_key, service_message};
+use super::eviction::{Eviction, plan_eviction};
 use super::inbox;
 use super::service::RegistryService;
 use crate::api::groups::UNCHECKED;
@@ -24,10 +25,14 @@ use crate::core::origin::Origin;
 
 /// From this format level on, an instance awaits its first check, and its id can have a colon.
 const LEVEL: FormatLevel = FormatLevel::new(2);
+/// Concurrent registrations can take the room that another one has made.
+const EVICTIONS_MAX: usize = 64;
 
 /// The sessions of all instances, with their leases in milliseconds.
 pub(crate) fn leases(services: &Services) -> impl Iterator<Item = (Session, u32)> {
-    let services = services.services();
+    let services = services
+        .services()
+        .filter(|(_, service)| !service.instances.is_empty());
     let services =
         services.filter_map(|(name, service)| Some((ServiceType::parse(name).ok()?, service)));
     services.flat_map(|(name, service)| {
@@ -91,7 +96,7 @@ impl CoordinatorCall for v1::RegisterInstanceRequest {
             error: read_error(self.error),
             unchecked: awaits_check.then(|| UNCHECKED.to_owned()),
         };
-        propose(node, coordinator, &service, command).await?;
+        register(node, coordinator, &service, command).await?;
         if has_check {
             registry.has_new_check.notify_one();
         }
@@ -328,6 +333,36 @@ fn session(service: &ServiceType, id: &str, instance: &Instance) -> Session {
         id: id.to_owned(),
         registered: instance.registered,
     }
+}
+
+/// Proposes a registration, and makes room for it if the coordinator is full.
+async fn register(
+    node: &Node,
+    coordinator: &Coordinator,
+    service: &ServiceType,
+    command: ServiceCommand,
+) -> Result<(), ApiError> {
+    for _ in 0..EVICTIONS_MAX {
+        let full = match propose(node, coordinator, service, command.clone()).await {
+            Err(error) if error.code == ErrorCode::CoordinatorFull => error,
+            outcome => return outcome,
+        };
+        let metadata = node.state();
+        let unused = match coordinator.look(|state| plan_eviction(state.services(), &metadata)) {
+            Eviction::Unnecessary => continue,
+            Eviction::Impossible => return Err(full),
+            Eviction::Of(unused) => unused,
+        };
+        match propose(node, coordinator, &unused, ServiceCommand::Delete).await {
+            Ok(()) => {
+                tracing::info!(service = %unused, "a service without instances is deleted, because its coordinator is full")
+            }
+            Err(error) => {
+                tracing::debug!(service = %unused, %error, "cannot delete a service to make room: trying again")
+            }
+        }
+    }
+    propose(node, coordinator, service, command).await
 }
 
 pub(super) async fn propose(

@@ -17,6 +17,7 @@ mod calls;
 mod check;
 mod checks;
 mod descriptions;
+mod eviction;
 mod failover;
 mod inbox;
 mod instances;

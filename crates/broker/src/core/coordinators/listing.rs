@@ -36,6 +36,10 @@ pub(crate) trait Listing: Sized + Send + 'static {
     /// What the leader of a coordinator knows about the items besides the replicated state.
     type Source: Sync;
 
+    fn request(_source: &Self::Source) -> Self::Request {
+        Self::Request::default()
+    }
+
     /// The items of one coordinator. `None` if this node cannot provide them yet.
     fn led(node: &Node, source: &Self::Source, coordinator: &Coordinator) -> Option<Vec<Self>>;
 
@@ -83,7 +87,7 @@ pub(crate) async fn list_coordinated<T: Listing>(
         }
         let reader = Origin::node_with(origin.copy_note().filter(|_| uses_copies));
         let peers = node.raft.connected_peers().into_iter();
-        let responses = join_all(peers.map(|peer| ask_for_list(node, peer, &reader))).await;
+        let responses = join_all(peers.map(|peer| ask_for_list(node, source, peer, &reader))).await;
         for theirs in responses {
             let theirs: Listed<T> = theirs;
             listed.parts.extend(theirs.parts);
@@ -166,11 +170,16 @@ fn add_copies<T: Listing>(node: &Node, source: &T::Source, lost: &[Lost], listed
     }
 }
 
-async fn ask_for_list<T: Listing>(node: &Node, peer: NodeId, reader: &Origin) -> Listed<T> {
+async fn ask_for_list<T: Listing>(
+    node: &Node,
+    source: &T::Source,
+    peer: NodeId,
+    reader: &Origin,
+) -> Listed<T> {
     let Ok(channel) = node.peers.channel(peer).await else {
         return Listed::default();
     };
-    let request = Origin::ask_only(T::Request::default(), node.peers.cluster(), ASK_TIMEOUT);
+    let request = Origin::ask_only(T::request(source), node.peers.cluster(), ASK_TIMEOUT);
     let request = reader.offer_copy(request);
     match call_peer(channel, request).await {
         Ok(response) => T::read(response),

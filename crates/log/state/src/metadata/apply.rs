@@ -17,7 +17,7 @@ use super::{
     Applied, FormatLevel, MetadataChange, MetadataCommand, MetadataOutcome, MetadataRejection,
     MetadataState, Node, NodeDuty, Partition, SchemaVersion, Topic,
 };
-use crate::limits::{CLUSTER_SCHEMA_BYTES_MAX, COORDINATORS, SCHEMA_VERSIONS_MAX};
+use crate::limits::{CLUSTER_SCHEMA_BYTES_MAX, COORDINATORS, TOPIC_SCHEMA_BYTES_MAX};
 
 /// Greater IDs are reserved for the owners of jobs.
 const PRODUCER_ID_MAX: u64 = ProducerId::OWNED - 1;
@@ -363,13 +363,21 @@ impl MetadataState {
                 current,
             });
         }
-        if topic.schemas.len() >= SCHEMA_VERSIONS_MAX {
-            return Err(MetadataRejection::TooManySchemas { name: name.clone() });
+        let too_many = || MetadataRejection::TooManySchemas {
+            name: name.clone(),
+            versions: current,
+        };
+        if topic.schemas.len() >= Topic::schema_versions_max(self.format_level) {
+            return Err(too_many());
         }
         Topic::refuse_two_schemas(topic.validation, true)?;
-        let bytes = self.totals().schema_bytes + self.subjects.bytes() + schema.len();
+        let bytes = self.schema_bytes() + schema.len();
         if bytes > CLUSTER_SCHEMA_BYTES_MAX {
             return Err(MetadataRejection::SchemasTooLarge { bytes });
+        }
+        // The 100 versions of earlier format levels are always smaller.
+        if topic.schema_bytes() + schema.len() > TOPIC_SCHEMA_BYTES_MAX {
+            return Err(too_many());
         }
         let topic = self
             .topics

@@ -11,6 +11,7 @@ use super::test_commands::{apply, cluster, create, delete, name, pairs, register
 use super::{MetadataChange, MetadataCommand, MetadataOutcome, MetadataRejection, MetadataState};
 use crate::limits::{
     CLUSTER_SCHEMA_BYTES_MAX, COORDINATORS, NODE_REPLICAS_MAX, SCHEMA_VERSIONS_MAX,
+    TOPIC_SCHEMA_BYTES_MAX,
 };
 
 fn group(id: u32) -> RaftGroupId {
@@ -405,16 +406,38 @@ fn schema_registration_requires_the_checked_version() {
 fn schemas_are_limited_in_number_and_in_size() {
     let mut state = cluster(1);
     let _ = state.apply(&create("orders", 1, 1));
-    for version in 0..SCHEMA_VERSIONS_MAX as u32 {
+    for version in 0..100 {
         let _ = apply(&mut state, &register_schema("orders", version, "{}"));
     }
-    let one_more = register_schema("orders", SCHEMA_VERSIONS_MAX as u32, "{}");
+    let one_more = register_schema("orders", 100, "{}");
     let refused = rejected(&mut state, &one_more);
     assert!(matches!(refused, MetadataRejection::TooManySchemas { .. }));
     let _ = state.apply(&create("payments", 1, 1));
     let large = " ".repeat(CLUSTER_SCHEMA_BYTES_MAX);
     let refused = rejected(&mut state, &register_schema("payments", 0, &large));
     assert!(matches!(refused, MetadataRejection::SchemasTooLarge { .. }));
+}
+
+#[test]
+fn format_level_4_allows_more_schema_versions() {
+    let mut state = cluster(1);
+    let _ = state.apply(&MetadataCommand::RaiseFormatLevel {
+        level: super::FormatLevel::new(4),
+        founding: flotilla_types::FoundingId::new(1),
+    });
+    for (topic, bytes, count) in [
+        ("small", 2, SCHEMA_VERSIONS_MAX as u32),
+        ("large", TOPIC_SCHEMA_BYTES_MAX / 128, 128),
+    ] {
+        let _ = state.apply(&create(topic, 1, 1));
+        let schema = " ".repeat(bytes);
+        for version in 0..count {
+            let _ = state.apply(&register_schema(topic, version, &schema));
+        }
+        let refused = rejected(&mut state, &register_schema(topic, count, &schema));
+        assert!(matches!(refused, MetadataRejection::TooManySchemas { .. }));
+    }
+    assert_eq!(MetadataState::decode(&state.encode()).unwrap(), state);
 }
 
 #[test]

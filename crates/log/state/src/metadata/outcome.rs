@@ -12,7 +12,8 @@ use super::{FormatLevel, SubjectRejection, WorkId, WorkKind};
 use crate::access::KeyId;
 use crate::limits::{
     ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, GROUPS_WITH_SETTINGS_MAX, KEYS_MAX, QUOTAS_MAX,
-    SCHEMA_VERSIONS_MAX, WORK_CONFIG_BYTES_MAX, WORK_MAX, WORK_REQUESTS_MAX,
+    SCHEMA_VERSIONS_MAX, TOPIC_SCHEMA_BYTES_MAX, WORK_CONFIG_BYTES_MAX, WORK_MAX,
+    WORK_REQUESTS_MAX,
 };
 
 /// The result of one command.
@@ -160,8 +161,11 @@ pub enum MetadataRejection {
         partitions: u64,
         limit: u64,
     },
-    #[error("topic {name} already has the maximum of {SCHEMA_VERSIONS_MAX} schema versions")]
-    TooManySchemas { name: TopicName },
+    #[error(
+        "topic {name} has {versions} schema versions, and no room for another; the maximum is {SCHEMA_VERSIONS_MAX} versions \
+         with {TOPIC_SCHEMA_BYTES_MAX} bytes in all, or 100 versions below format level 4"
+    )]
+    TooManySchemas { name: TopicName, versions: u32 },
     #[error("topic {name} is protected")]
     TopicProtected { name: TopicName },
     #[error("topics have changed in the meantime: their version is {current}, not {expected}")]

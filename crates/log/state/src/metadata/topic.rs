@@ -12,7 +12,7 @@ use flotilla_types::{
 use minicbor::{Decode, Encode};
 
 use super::{FormatLevel, SubjectCommand};
-use crate::limits::TOPIC_KAFKA_SETTINGS_BYTES_MAX;
+use crate::limits::{SCHEMA_VERSIONS_MAX, TOPIC_KAFKA_SETTINGS_BYTES_MAX};
 
 /// Nodes of an earlier level do not keep [`Topic::explicit_defaults`], and must have the same state as the others.
 const EXPLICIT_DEFAULTS_FROM: FormatLevel = FormatLevel::new(1);
@@ -81,6 +81,22 @@ pub struct Partition {
 impl Topic {
     /// From this format level on, a topic has [`Self::kafka_settings`].
     pub const KAFKA_SETTINGS_LEVEL: FormatLevel = FormatLevel::new(2);
+    /// From this format level on, a schema can have more than 100 versions.
+    pub const MANY_SCHEMAS_LEVEL: FormatLevel = FormatLevel::new(4);
+
+    /// The limit is applied with the commands, so all nodes must have the same.
+    pub fn schema_versions_max(level: FormatLevel) -> usize {
+        if level >= Self::MANY_SCHEMAS_LEVEL {
+            SCHEMA_VERSIONS_MAX
+        } else {
+            100
+        }
+    }
+
+    /// The size of all versions of its schema.
+    pub fn schema_bytes(&self) -> usize {
+        self.schemas.iter().map(|schema| schema.text.len()).sum()
+    }
 
     /// Whether this is the topic with that id, or was restored from it.
     pub fn continues(&self, id: TopicId) -> bool {

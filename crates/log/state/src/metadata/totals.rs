@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_types::NodeId;
 
-use super::{Partition, Topic};
+use super::{MetadataState, Partition, Topic};
 use crate::shared_map::Summary;
 
 #[derive(Debug, Default)]
@@ -14,6 +14,22 @@ pub(super) struct Totals {
     pub(super) preferred_leaders: BTreeMap<NodeId, u64>,
     /// The size of all schema versions.
     pub(super) schema_bytes: usize,
+}
+
+impl MetadataState {
+    /// The number of replicas on each node that has any. Replicas that are moving count for their target.
+    pub fn replica_counts(&self) -> BTreeMap<NodeId, u64> {
+        self.totals().replicas
+    }
+
+    pub fn node_replicas_max(&self) -> u32 {
+        self.format_level.node_replicas_max()
+    }
+
+    /// The size of the schemas of all topics and subjects.
+    pub fn schema_bytes(&self) -> usize {
+        self.totals().schema_bytes + self.subjects.bytes()
+    }
 }
 
 impl Totals {
@@ -47,11 +63,7 @@ impl Totals {
 impl Summary<Topic> for Totals {
     fn add(&mut self, topic: &Topic) {
         self.add_placements(&topic.partitions);
-        self.schema_bytes += topic
-            .schemas
-            .iter()
-            .map(|schema| schema.text.len())
-            .sum::<usize>();
+        self.schema_bytes += topic.schema_bytes();
     }
 }
 

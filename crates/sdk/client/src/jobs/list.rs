@@ -32,8 +32,10 @@ pub struct JobOwner {
     pub acquired_at: Timestamp,
 }
 
-pub(super) async fn list(core: &Core) -> Result<Vec<JobDescription>, ClientError> {
-    let request = v1::ListJobsRequest {};
+pub(super) async fn list(
+    core: &Core,
+    request: v1::ListJobsRequest,
+) -> Result<Vec<JobDescription>, ClientError> {
     let response = core.call(Repeat::ReadOnly, request).await?;
     response.jobs.into_iter().map(read_job).collect()
 }

@@ -17,6 +17,7 @@ mod renewal;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_protocol::v1::ListJobsRequest;
 use flotilla_types::{FencingToken, JobName, MemberId};
 use tokio::time::Instant;
 
@@ -91,6 +92,14 @@ impl Jobs {
 
     /// Lists all jobs, with and without an owner, sorted by name.
     pub async fn list(&self) -> Result<Vec<JobDescription>, ClientError> {
-        list::list(&self.core).await
+        list::list(&self.core, ListJobsRequest::default()).await
+    }
+
+    /// Lists the jobs that have an owner, sorted by name.
+    pub async fn list_owned(&self) -> Result<Vec<JobDescription>, ClientError> {
+        let mut jobs = list::list(&self.core, ListJobsRequest { owned_only: true }).await?;
+        // Nodes of earlier releases list all.
+        jobs.retain(|job| job.owner.is_some());
+        Ok(jobs)
     }
 }

@@ -3,20 +3,41 @@
 use flotilla_cdc_config::ConnectorSettings;
 use flotilla_client::ClientError;
 use flotilla_worker::Journal;
+use tokio::time::{Duration, Instant};
 
 use crate::change::Table;
 use crate::continuity::Finding;
 use crate::progress::{Event, Progress};
 
+const MEASURE_INTERVAL: Duration = Duration::from_secs(60);
+
 /// Every change of the progress is also queued in the journal.
 pub(super) struct ProgressLog {
     journal: Journal<Progress>,
     progress: Progress,
+    measured: Option<(Instant, u64)>,
 }
 
 impl ProgressLog {
     pub(super) fn new(journal: Journal<Progress>, progress: Progress) -> Self {
-        Self { journal, progress }
+        Self {
+            journal,
+            progress,
+            measured: None,
+        }
+    }
+
+    /// A recent size of the progress, in bytes. The last snapshot would not do: the progress can triple before the next one.
+    pub(super) fn measure(&mut self) -> u64 {
+        if let Some((at, bytes)) = self.measured
+            && at.elapsed() < MEASURE_INTERVAL
+        {
+            return bytes;
+        }
+        let encoded =
+            minicbor::to_vec(&self.progress).expect("invariant: a vector takes all bytes");
+        self.measured = Some((Instant::now(), encoded.len() as u64));
+        encoded.len() as u64
     }
 
     /// Includes the events that are not saved yet.

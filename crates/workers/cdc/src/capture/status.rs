@@ -22,6 +22,7 @@ pub(super) struct Observed<'a> {
     pub(super) oldest_micros: Option<i64>,
     /// The tables that are not copied completely.
     pub(super) copies: Vec<TableCopy>,
+    pub(super) progress_bytes: u64,
     /// Why records or the progress cannot be written.
     pub(super) failure: Option<&'a str>,
     /// Selected tables that are not captured, and other warnings about tables. Empty if there are none.
@@ -85,6 +86,7 @@ impl Status {
         self.report.count(std::mem::take(&mut self.counts));
         self.report.note_lag(observed.oldest_micros);
         self.report.note_copies(observed.copies);
+        self.report.note_progress_bytes(observed.progress_bytes);
         let (phase, detail) = match observed.failure {
             Some(failure) => (ConnectorPhase::Failing, failure),
             None if !observed.is_proven => (

@@ -187,10 +187,12 @@ impl Capture {
     }
 
     fn publish_status(&mut self) {
+        let progress_bytes = self.progress.measure();
         let progress = self.progress.current();
         let observed = Observed {
             oldest_micros: self.writer.oldest_step_micros(),
             copies: self.copier.copies(progress),
+            progress_bytes,
             failure: self.progress.failure().or_else(|| self.writer.failure()),
             tables_warning: self.table_proof.warning(),
             gaps_warning: self.verifier.show_gaps(progress),

@@ -50,6 +50,7 @@ impl Jobs {
     /// After a lost majority, partitions and other systems may know later tokens than this state.
     pub(in crate::groups) fn recover(&mut self, recovery: u32) {
         jump(&mut self.acquisitions, recovery);
+        self.owned.clear();
         for job in self.jobs.values_mut() {
             job.owner = None;
         }
@@ -92,6 +93,7 @@ impl Jobs {
             acquired,
         });
         job.changed_at = now;
+        self.owned.insert(name.clone());
         let token_count = job.token_count;
         Ok(JobOutcome::Acquired { token_count })
     }
@@ -107,6 +109,7 @@ impl Jobs {
         }
         job.owner = None;
         job.changed_at = now;
+        self.owned.remove(name);
         JobOutcome::Ended
     }
 

@@ -244,3 +244,24 @@ fn an_image_in_which_a_token_could_be_given_twice_is_refused() {
         );
     }
 }
+
+#[test]
+fn full_coordinator_evicts_the_older_jobs_without_an_owner() {
+    let mut jobs = Jobs::default();
+    for number in 1..=COORDINATOR_JOBS_MAX {
+        let _ = jobs.apply(&acquire_at(&format!("j{number}"), "a", 0));
+    }
+    assert_eq!(jobs.plan_eviction(), None);
+    for (job, acquired, now) in [("j1", 1, 9), ("j2", 2, 5)] {
+        let _ = jobs.apply(&JobCommand::ExpireOwner {
+            job: job_name(job),
+            acquired,
+            now: at(now),
+        });
+    }
+    assert_eq!(jobs.owned().len(), COORDINATOR_JOBS_MAX - 2);
+    let eviction = jobs.plan_eviction().unwrap();
+    assert_eq!(jobs.apply(&eviction), JobOutcome::JobsExpired { count: 1 });
+    assert_eq!(jobs.job(&job_name("j2")), None);
+    assert_eq!(jobs.plan_eviction(), None);
+}

@@ -85,7 +85,9 @@ impl JobsImage {
                 "two jobs have one acquisition",
             )?;
         }
+        let owned = jobs.iter().filter(|(_, job)| job.owner.is_some());
         Ok(Jobs {
+            owned: owned.map(|(name, _)| name.clone()).collect(),
             acquisitions: self.acquisitions,
             jobs,
         })

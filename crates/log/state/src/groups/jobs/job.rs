@@ -1,10 +1,11 @@
 //! The jobs of one coordinator and their owners.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_types::{JobName, MemberId, Timestamp};
 
-use super::JobRejection;
+use super::{JobCommand, JobRejection};
+use crate::limits::COORDINATOR_JOBS_MAX;
 
 /// The jobs of one coordinator. Initially there are none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,6 +14,8 @@ pub struct Jobs {
     /// deleted, so a job that is created again starts with a greater token.
     pub(super) acquisitions: u64,
     pub(super) jobs: BTreeMap<JobName, Job>,
+    /// Derived from `jobs`: those with an owner.
+    pub(super) owned: BTreeSet<JobName>,
 }
 
 /// A job. It exists from its first owner until it expires.
@@ -46,6 +49,25 @@ impl Jobs {
     /// By name.
     pub fn jobs(&self) -> impl ExactSizeIterator<Item = (&JobName, &Job)> {
         self.jobs.iter()
+    }
+
+    /// The jobs with an owner, by name. The time does not depend on the number of the others.
+    pub fn owned(&self) -> impl ExactSizeIterator<Item = (&JobName, &Job)> {
+        self.owned.iter().map(|name| (name, &self.jobs[name]))
+    }
+
+    /// If the coordinator is full, the command that deletes the older half of the jobs without an owner.
+    pub fn plan_eviction(&self) -> Option<JobCommand> {
+        if self.jobs.len() < COORDINATOR_JOBS_MAX {
+            return None;
+        }
+        let free = self.jobs.values().filter(|job| job.owner.is_none());
+        let mut released: Vec<_> = free.map(|job| job.changed_at).collect();
+        released.sort_unstable();
+        Some(JobCommand::ExpireJobs {
+            now: released[released.len().checked_sub(1)? / 2],
+            idle_ms: 0,
+        })
     }
 
     /// The owner of a job, if it has this token.

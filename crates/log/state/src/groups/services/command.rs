@@ -67,7 +67,8 @@ pub enum ServiceCommand {
 pub enum ServiceRejection {
     #[error(
         "cannot register an instance of service {service}: its coordinator already has the maximum of \
-         {COORDINATOR_SERVICES_MAX} services or {COORDINATOR_INSTANCES_MAX} instances"
+         {COORDINATOR_SERVICES_MAX} services or {COORDINATOR_INSTANCES_MAX} instances: delete unused services with \
+         `flotilla service delete`, or stop instances"
     )]
     CoordinatorFull { service: ServiceType },
     #[error(

@@ -102,7 +102,7 @@ impl Services {
         (instance.registration_id == key.registration_id).then_some(instance)
     }
 
-    pub(super) fn instance_count(&self) -> usize {
+    pub fn instance_count(&self) -> usize {
         let services = self.services.values();
         services.map(|service| service.instances.len()).sum()
     }

@@ -47,7 +47,8 @@ impl SubjectTable {
         Ok(())
     }
 
-    fn bytes_by_payer(&self) -> BTreeMap<&str, usize> {
+    /// What counts against the limit of each principal.
+    pub fn bytes_by_payer(&self) -> BTreeMap<&str, usize> {
         let mut sums = BTreeMap::new();
         for (payer, bytes) in self.usage().flat_map(|usage| &usage.by_payer) {
             *sums.entry(payer.as_str()).or_default() += bytes;

@@ -86,7 +86,7 @@ impl WorkTable {
     }
 
     /// Sorted by kind and name.
-    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&WorkId, &Work)> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&WorkId, &Work)> {
         self.work.iter()
     }
 }
