@@ -316,6 +316,14 @@ groups:
           summary: '{{ $labels.principal }} has used {{ $value | humanizePercentage }} of its quota of stored bytes'
           description: 'At the quota, writes to its topics are refused. Delete records, or raise the quota. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#quotas'
+      - alert: FlotillaNearLimit
+        expr: max by (cluster, limit) (flotilla_limit_usage_ratio) >= 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of the limit {{ $labels.limit }}'
+          description: 'At the limit, it refuses more. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#limits'
       - alert: FlotillaQuotaUnmeasured
         expr: flotilla_node_conditions{kind="quota-unmeasured"} > 0
         for: 5m

@@ -216,6 +216,16 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaClockJumped"}', value: 1}]
+  - name: NearLimit
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_limit_usage_ratio{limit="keys",instance="1"}', values: '0.8x60'}
+      - {series: 'flotilla_limit_usage_ratio{limit="keys",instance="2"}', values: '0x60'}
+      - {series: 'flotilla_limit_usage_ratio{limit="replicas",instance="1"}', values: '0.79x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaNearLimit"}', value: 1}]
   - name: MoveBlocked
     interval: 1m
     input_series:

@@ -62,7 +62,7 @@ const ACTIONS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::CoordinatorFull,
-        "Use fewer jobs. A job without an owner is deleted after 7 days.",
+        "Release unused jobs, delete unused services, or run fewer instances.",
     ),
     (
         ErrorCode::CorruptData,

@@ -112,6 +112,12 @@ const KINDS: &[Kind] = &[
         command: "",
     },
     Kind {
+        code: "near-limit",
+        severity: Severity::Warning,
+        advice: "make room before the cluster refuses more: see \"Limits\" in the runbooks",
+        command: "",
+    },
+    Kind {
         code: "quota-exhausted",
         severity: Severity::Warning,
         advice: "its writes are refused: see what uses the space and remove that, or raise its quota",
