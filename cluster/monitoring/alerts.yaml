@@ -308,6 +308,22 @@ groups:
           summary: 'Node {{ $labels.instance }} is short of memory'
           description: 'Requests wait for memory, or the node is near its limit. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#memory'
+      - alert: FlotillaDeduplicationNearlyFull
+        expr: flotilla_node_conditions{kind="deduplication-nearly-full"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} has little room for message ids or producers'
+          description: 'Run `flotilla doctor`, which names the limit and the topic.'
+          runbook_url: 'docs/runbooks.md#deduplication'
+      - alert: FlotillaDeduplicationFull
+        expr: flotilla_node_conditions{kind="deduplication-full"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Node {{ $labels.instance }} refuses new message ids or producers'
+          description: 'Run `flotilla doctor`, which names the limit and the topic.'
+          runbook_url: 'docs/runbooks.md#deduplication'
       - alert: FlotillaQuotaNearlyUsed
         expr: max without (instance) (flotilla_quota_used{quota="stored_bytes"} / (flotilla_quota_limit > 0)) > 0.9
         for: 5m

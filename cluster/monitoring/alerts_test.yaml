@@ -251,6 +251,22 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaDeadSpace"}', value: 1}]
+  - name: DeduplicationNearlyFull
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="deduplication-nearly-full"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="FlotillaDeduplicationNearlyFull"}', value: 1}]
+  - name: DeduplicationFull
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="deduplication-full"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="FlotillaDeduplicationFull"}', value: 1}]
   - name: DataUnreadable
     interval: 1m
     input_series:

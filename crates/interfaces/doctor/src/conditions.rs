@@ -118,6 +118,18 @@ const KINDS: &[Kind] = &[
         command: "",
     },
     Kind {
+        code: "deduplication-nearly-full",
+        severity: Severity::Warning,
+        advice: "shorten deduplication_window_ms of the topic, reuse producers, or add memory or partitions: see \"Deduplication\" in the runbooks",
+        command: "",
+    },
+    Kind {
+        code: "deduplication-full",
+        severity: Severity::Critical,
+        advice: "shorten deduplication_window_ms of the topic, reuse producers, or add memory or partitions: see \"Deduplication\" in the runbooks",
+        command: "",
+    },
+    Kind {
         code: "quota-exhausted",
         severity: Severity::Warning,
         advice: "its writes are refused: see what uses the space and remove that, or raise its quota",

@@ -608,7 +608,7 @@ type Record struct {
 	// only the first is stored, for as long as the topic's `deduplication_window_ms` specifies. Without
 	// `ProduceRequest.partition` and without a key, the id also determines the partition. The id is not stored
 	// with the record; put it into a header as well if consumers need it. The call fails with OVERLOADED if the
-	// partition already holds 500,000 ids, the maximum.
+	// partition has no room for another id.
 	MessageId *string `protobuf:"bytes,5,opt,name=message_id,json=messageId,proto3,oneof" json:"message_id,omitempty"`
 }
 
