@@ -390,6 +390,10 @@ test-deployment: dev ## Test the harness of the reference deployment (needs root
 	@.ci/deps iproute2
 	@FLOTILLA_BIN=$(BINARY) python3 -B -m unittest --quiet tests.deployment.deployment_test
 
+.PHONY: test-soak-verdict
+test-soak-verdict: ## Test that `make soak` fails on slopes and lost records
+	@python3 -B -m unittest --quiet tests.soak.verdict_test
+
 .PHONY: test-benchmarks
 test-benchmarks: ## Test the method of the benchmarks, and that their pages match the published readings
 	@python3 -B -m unittest --quiet benches.sustained.method_test benches.pages_test benches.comparison.job_history_test
@@ -569,6 +573,11 @@ chaos-teams: $(NODE_TARGET) chaos-librdkafka ## Run two teams with all features 
 	@python3 -B -m unittest --quiet jepsen.teams.checker_test
 	@$(CACHE)/chaos-kafka/bin/python -B -m jepsen.teams $(NODE_DIRECTORY)/flotilla --seconds $(or $(SECONDS),600) $(if $(SEED),--seed $(SEED))
 
+.PHONY: soak
+soak: $(NODE_TARGET) ## Age a cluster by a year in 30 minutes, and fail if its memory, disk, files or idle work grow (MINUTES=, SOAK_ARGS=; needs root)
+	@.ci/deps iproute2 libfaketime
+	@python3 -B -m tests.soak $(NODE_DIRECTORY)/flotilla --minutes $(or $(MINUTES),30) --out $(CACHE)/soak $(SOAK_ARGS)
+
 .PHONY: chaos-subjects
 chaos-subjects: $(NODE_TARGET) ## Register schemas through kills, pauses, recoveries and restores for 3 minutes (ROUNDS=, SEED=)
 	@python3 -B -m unittest --quiet jepsen.subjects.checker_test
@@ -679,6 +688,10 @@ bench-jobs: $(if $(FLOTILLA_BIN),,build) ## Take 1,000,000 keyed jobs from a que
 	@.ci/deps kcat protobuf-compiler
 	@python3 -B -m unittest --quiet benches.comparison.job_history_test
 	@FLOTILLA_BIN=$(or $(FLOTILLA_BIN),$(OPTIMISED)/flotilla) python3 -B -m benches jobs $(BENCH_ARGS)
+
+.PHONY: bench-disk-space
+bench-disk-space: $(NODE_TARGET) ## Write 20 GB to 1,000 partitions of mixed retention, and compare disk space with live bytes, in 13 minutes (BENCH_ARGS=--help)
+	@python3 -B -m benches.disk_space $(NODE_DIRECTORY)/flotilla $(BENCH_ARGS)
 
 .PHONY: compare
 compare: ## Run `make bench` with the binary of a release, and write the figures into the documentation (BENCH_ARGS=)

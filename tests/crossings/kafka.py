@@ -2,8 +2,16 @@
 
 import socket
 import struct
-import time
-from enum import IntEnum
+
+from tests.deployment.kafka import (
+    TRANSACTIONAL,
+    Api,
+    authenticate,
+    batch,
+    exchange,
+    sized,
+    string,
+)
 
 from .client import Client
 from .waiting import TIMEOUT_SECONDS, holds_in_time
@@ -12,19 +20,6 @@ TRANSACTION_TIMEOUT_MS = 600_000
 ERRORS = {0: "commits", 47: "fenced", 48: "aborted", 49: "fenced", 53: "refused", 90: "fenced"}
 # Unknown partition, no leader, no coordinator, and a transaction that is still ending.
 RETRIABLE_ERRORS = {3, 5, 6, 7, 14, 15, 16, 51}
-
-
-class Api(IntEnum):
-    PRODUCE = 0
-    SASL_HANDSHAKE = 17
-    INIT_PRODUCER_ID = 22
-    ADD_PARTITIONS_TO_TXN = 24
-    END_TXN = 26
-    SASL_AUTHENTICATE = 36
-
-
-# The oldest versions with transactions, which have no tagged fields.
-VERSIONS = {Api.PRODUCE: 3, Api.SASL_HANDSHAKE: 1}
 
 
 class OpenTransaction:
@@ -39,7 +34,7 @@ class OpenTransaction:
 
         partition = struct.pack(">i", 1) + string(topic) + struct.pack(">ii", 1, index)
         self._require(Api.ADD_PARTITIONS_TO_TXN, self.id + self.producer + partition, error_at=4 + len(partition))
-        records = sized(batch(self.producer, value))
+        records = sized(batch([(b"t", value)], self.producer, TRANSACTIONAL))
         self._require(Api.PRODUCE, self.id + struct.pack(">hi", -1, 30_000) + partition + records, error_at=len(partition))
 
     def commit(self) -> str:
@@ -65,8 +60,7 @@ class OpenTransaction:
             except ConnectionRefusedError:
                 return False
             with connection:
-                exchange(connection, Api.SASL_HANDSHAKE, string("PLAIN"))
-                exchange(connection, Api.SASL_AUTHENTICATE, sized(f"\0{self.team.name}\0{self.team.key}".encode()))
+                authenticate(connection, self.team.name, self.team.key)
                 response = exchange(connection, api, body)
             (error,) = struct.unpack_from(">h", response, error_at)
             return error not in RETRIABLE_ERRORS
@@ -74,42 +68,3 @@ class OpenTransaction:
         if not holds_in_time(is_answered):
             raise TimeoutError(f"{api.name} timed out, last with Kafka's error {error}")
         return error, response
-
-
-def exchange(connection: socket.socket, api: Api, body: bytes) -> bytes:
-    connection.sendall(sized(struct.pack(">hhi", api, VERSIONS.get(api, 0), 1) + string("crossings") + body))
-    with connection.makefile("rb") as stream:
-        size, _correlation_id = struct.unpack(">ii", stream.read(8))
-        return stream.read(size - 4)
-
-
-def batch(producer: bytes, value: bytes) -> bytes:
-    """A transactional batch with one record, whose key is "t"."""
-    record = bytes(3) + short_varint(1) + b"t" + short_varint(len(value)) + value + short_varint(0)
-    now_ms = int(time.time() * 1000)
-    is_transactional = 0x10
-    checked = struct.pack(">hiqq", is_transactional, 0, now_ms, now_ms) + producer + struct.pack(">ii", 0, 1)
-    checked += short_varint(len(record)) + record
-    return struct.pack(">q", 0) + sized(struct.pack(">ibI", -1, 2, crc32c(checked)) + checked)
-
-
-def string(text: str) -> bytes:
-    return struct.pack(">h", len(text)) + text.encode()
-
-
-def sized(data: bytes) -> bytes:
-    return struct.pack(">i", len(data)) + data
-
-
-def short_varint(number: int) -> bytes:
-    assert 0 <= number < 64
-    return bytes([number << 1])
-
-
-def crc32c(data: bytes) -> int:
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = (crc >> 1) ^ (0x82F63B78 if crc & 1 else 0)
-    return crc ^ 0xFFFFFFFF

@@ -8,9 +8,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 class Receiver(ThreadingHTTPServer):
     """Drops repetitions by their `webhook-id`, as the manual advises. A repetition under a new id therefore shows."""
 
-    def __init__(self, refusals: int = 0) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}/"
+    def __init__(self, refusals: int = 0, host: str = "127.0.0.1") -> None:
+        super().__init__((host, 0), Handler)
+        self.url = f"http://{host}:{self.server_port}/"
         self.refusals = refusals
         self.refused_ids: list[str] = []
         self.accepted: dict[str, str] = {}

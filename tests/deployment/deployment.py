@@ -42,7 +42,7 @@ class Deployment:
             self.clients = self.network.clients
             if options.zones:
                 self.set_round_trip(options.round_trip_ms)
-            self.certificates = Certificates(self.directory / "certificates")
+            self.certificates = Certificates(self.directory / "certificates", options.certificate_days)
             self.admin = self.caller(BOOTSTRAP)
             self.team = self.caller(TEAM)
             self._save_key("secrets", SECRETS_KEY)

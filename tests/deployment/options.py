@@ -16,6 +16,7 @@ class Options:
     zones: bool = False
     round_trip_ms: float = 2
     tls: bool = False
+    certificate_days: int = 365
     auth: bool = False
     # The limit of each node, including its page cache.
     memory_bytes: int | None = None
