@@ -117,3 +117,30 @@ async fn expired_records_are_not_served_by_any_node() {
         .await;
     assert_eq!(read.unwrap()[0].offset, next.offset);
 }
+
+/// Goal: a record that has expired stays unreadable under a longer retention, although its interval has later records.
+#[tokio::test(flavor = "multi_thread")]
+async fn longer_retention_does_not_bring_expired_records_back() {
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client().await;
+    let admin = client.admin();
+    let topic = name("orders");
+    let new = NewTopic::new(topic.clone()).config("retention_ms", "1000");
+    admin.create_topic_retrying(new).await.unwrap();
+    let producer = client.producer(ProducerConfig::default()).unwrap();
+    let earliest = async || {
+        let listed = admin
+            .list_offsets(&topic, &[FIRST], OffsetSpec::Earliest)
+            .await;
+        listed.unwrap().remove(0).offset.unwrap()
+    };
+    let start = until("a record has expired", TIMEOUT, async || {
+        send(&producer, &topic).await;
+        Some(earliest().await).filter(|start| *start > Offset::ZERO)
+    })
+    .await;
+
+    let set = [("retention_ms".to_owned(), "-1".to_owned())].into();
+    admin.alter_topic(&topic, set, Vec::new()).await.unwrap();
+    assert!(earliest().await >= start);
+}

@@ -8,10 +8,11 @@ use flotilla_client::{
     Client, ClientConfig, ErrorCode, NewTopic, OffsetSpec, PartitionIndex, ProducerRecord,
     Publication, Published, TopicName,
 };
-use flotilla_harness::cluster::Cluster;
+use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use flotilla_harness::replicas::wait_for_leader;
+use flotilla_protocol::ErrorReason;
 use futures::future::join_all;
 
 use crate::support::raw_api::RawNode;
@@ -205,4 +206,57 @@ async fn refused_record_does_not_affect_the_others() {
             Err(ErrorCode::InvalidArgument),
         ]
     );
+}
+
+/// Goal: a node without memory for further ids refuses them, still recognises the others, and recovers when they expire.
+#[tokio::test(flavor = "multi_thread")]
+async fn ids_beyond_the_memory_budget_are_refused_and_reported() {
+    let settings = vec![
+        ("broker.deduplication_memory_bytes", "1MiB".to_owned()),
+        ("broker.retention_check_ms", "100".to_owned()),
+    ];
+    let cluster = Cluster::start_with(ClusterOptions {
+        node_count: 1,
+        settings,
+    })
+    .await;
+    let client = cluster.client().await;
+    let topic = name("orders");
+    create(&client, &topic, 1, 1).await;
+    let ids = ids(40_000);
+
+    phase("publish until an id is refused");
+    let mut refusal = None;
+    for some in ids.chunks(1_000) {
+        let outcomes = client.publish(publications(&topic, some)).await;
+        refusal = outcomes.into_iter().find_map(Result::err);
+        if refusal.is_some() {
+            break;
+        }
+    }
+    let refusal = refusal.unwrap();
+    assert_eq!(refusal.code(), ErrorCode::Overloaded);
+    assert_eq!(refusal.reason(), Some(ErrorReason::MessageIdsFull));
+    assert!(publish(&client, &topic, &ids[..1]).await[0].duplicate);
+    let bootstrap = cluster.nodes()[0].client_address();
+    until("doctor names the topic", TIMEOUT, async || {
+        let findings = flotilla(&["doctor", "--bootstrap", &bootstrap], "")
+            .await
+            .stdout;
+        (findings.contains("topic orders has the most") && findings.contains("are refused"))
+            .then_some(())
+    })
+    .await;
+
+    phase("shorten the window");
+    let set = BTreeMap::from([("deduplication_window_ms".to_owned(), "1000".to_owned())]);
+    client
+        .admin()
+        .alter_topic(&topic, set, Vec::new())
+        .await
+        .unwrap();
+    until("a new id is accepted", TIMEOUT, async || {
+        client.publish_one(publication(&topic, "new")).await.ok()
+    })
+    .await;
 }

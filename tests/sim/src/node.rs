@@ -8,6 +8,8 @@ use std::time::Duration;
 use anyhow::Context;
 use flotilla_config::{CleanupPolicy, TopicConfig};
 use flotilla_raft::{CompactionPlan, GroupKind, GroupSpec, RaftConfig, RaftNode};
+use flotilla_state::limits::PRODUCER_EXPIRY_MS;
+use flotilla_state::partition::IdleLimits;
 use flotilla_storage::{CrashStyle, Fault, Storage, Worker};
 use flotilla_types::{ClusterId, FoundingId, NodeId, RaftGroupId, Timestamp};
 use parking_lot::Mutex;
@@ -18,6 +20,7 @@ use tokio::sync::mpsc::Receiver;
 use tokio::time::sleep;
 
 use crate::calls::{Call, Request, handle, refused};
+use crate::clients::producers::WINDOW_MS;
 use crate::directory::Directory;
 use crate::member::Member;
 use crate::network::{Arrival, Host, Network, SimConnector};
@@ -455,6 +458,21 @@ async fn keep_retention(raft: Arc<RaftNode>, machine: Arc<Machine>) {
         {
             // Errors are ignored: the next run deletes what is still due.
             let _ = partition.retain(machine.now(), &config).await;
+            let _ = partition
+                .delete_expired(config.retention_ms, machine.now())
+                .await;
+        }
+        for partition in PARTITIONS
+            .into_iter()
+            .filter_map(|group| raft.partition(group))
+        {
+            if partition.is_leader() && partition.needs_upgrade() {
+                let limits = IdleLimits {
+                    message_id_ms: WINDOW_MS,
+                    producer_ms: PRODUCER_EXPIRY_MS,
+                };
+                let _ = partition.forget_idle(limits, partition.clock()).await;
+            }
         }
     }
 }

@@ -65,6 +65,7 @@ pub(crate) fn may_go_elsewhere(error: &AppendError) -> bool {
             | Rejection::ProducerForgotten { .. }
             | Rejection::OwnerFenced { .. }
             | Rejection::MessageIdsFull
+            | Rejection::ProducersFull
             | Rejection::OwnersFull
             | Rejection::TrimBeyondEnd { .. }
             | Rejection::NothingToCompact
@@ -112,7 +113,10 @@ fn from_rejection(rejection: Rejection) -> ApiError {
             "a newer owner of the job has called FenceProducer: stop the work of this one"
         }
         Rejection::MessageIdsFull => {
-            "retry later, add partitions, or shorten deduplication_window_ms of the topic"
+            "retry later, or shorten deduplication_window_ms of the topic; `flotilla doctor` names the limit"
+        }
+        Rejection::ProducersFull => {
+            "retry later, reuse producers, or raise broker.deduplication_memory_bytes"
         }
         Rejection::OwnersFull => "use another topic, or write without source positions",
         Rejection::OutOfOrderSequence { .. } => {
@@ -146,6 +150,8 @@ fn from_rejection(rejection: Rejection) -> ApiError {
         Rejection::EarlierTransactionOpen { .. } => {
             error.with_reason(ErrorReason::ConcurrentTransactions)
         }
+        Rejection::MessageIdsFull => error.with_reason(ErrorReason::MessageIdsFull),
+        Rejection::ProducersFull => error.with_reason(ErrorReason::ProducersFull),
         Rejection::UnexpectedOffset { log_start, end, .. } => error
             .with_reason(ErrorReason::UnexpectedOffset)
             .with_offsets(OffsetRange {

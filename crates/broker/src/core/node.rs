@@ -147,17 +147,24 @@ impl Node {
         partition: &Partition,
         topic: TopicId,
     ) -> Result<Offset, ApiError> {
-        let log_start = partition.log_start(self.oldest_kept(topic)).await;
+        let log_start = partition
+            .log_start(self.oldest_kept(partition, topic))
+            .await;
         log_start.map_err(errors::from_read)
     }
 
     /// Records of the topic that were appended before this time can no longer be read.
-    fn oldest_kept(&self, topic: TopicId) -> Option<Timestamp> {
+    fn oldest_kept(&self, partition: &Partition, topic: TopicId) -> Option<Timestamp> {
         if !self.agreed_time.is_agreed() {
             return None;
         }
-        let retention_ms = self.state().topic(topic)?.config.retention_ms()?;
-        Some(self.deletion_time().get().minus_millis(retention_ms))
+        let retention_ms = self.state().topic(topic)?.config.retention_ms();
+        let now = self.deletion_time().get();
+        if !*self.joined.borrow() {
+            // The retention may be outdated, so the partition must not remember it.
+            return Some(now.minus_millis(retention_ms?));
+        }
+        partition.oldest_kept(retention_ms, now)
     }
 
     pub(crate) fn room(&self) -> RecordRoom {

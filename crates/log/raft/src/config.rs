@@ -40,6 +40,8 @@ pub struct RaftConfig {
     /// less than twice the rate at which the node receives new data. Bytes per second; 0 means no limit; default
     /// 33,554,432.
     pub catch_up_bytes_per_second: u64,
+    /// Memory for the message IDs of all replicas, and as much again for their producers. Bytes; default 2 GiB.
+    pub deduplication_memory_bytes: usize,
 }
 
 impl Default for RaftConfig {
@@ -56,6 +58,7 @@ impl Default for RaftConfig {
             quiesce_after_ms: Some(250),
             stay_active_ms: 5_000,
             catch_up_bytes_per_second: 32 << 20,
+            deduplication_memory_bytes: 2 << 30,
         }
     }
 }

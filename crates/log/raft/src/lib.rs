@@ -51,6 +51,7 @@ pub use archive::{Archive, CommittedBatches};
 pub use codec::DecodeError;
 pub use config::{RaftConfig, RaftConfigError};
 pub use group::{Lag, Leadership, ProposeError, ReplicaProgress};
+pub use machine::{MemoryPool, TableMemory};
 pub use node::{GroupKind, GroupSpec, OpenGroupError, Opened, RaftNode};
 pub use node::{LedGroup, ReplicaState};
 pub use partition::{

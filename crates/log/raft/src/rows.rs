@@ -3,7 +3,8 @@
 //! | Row | Key | Value | Written | Dropped |
 //! |---|---|---|---|---|
 //! | applied image | `a` | [`Image`] as of the last save | from time to time; rewritten | with the group |
-//! | checkpoint | `c` index u64 | [`Image`] as of that entry | once, at a checkpoint boundary | when a newer one is the purge point |
+//! | checkpoint | `c` index u64 | [`Image`] as of that entry | once, at a checkpoint boundary or the end of deleted records | when a newer one is the purge point |
+//! | table row | `m` [key](flotilla_state::partition::TableRow) | message IDs, a producer or an interval of the applied image | with that image, if changed; from format level 4 on | when the state forgets it |
 //! | installation | `l` | log id up to which an installed checkpoint stands for the log | when one is installed; rewritten | with the group |
 //! | offset index | `i` base offset u64 | log index u64, largest record timestamp so far i64, time of append i64 | once, at apply | when its records are purged |
 //! | rewritten records | `k` run u64, first offset u64 | as in the offset index, with the entry that has them | at apply | when a later run has ended |
@@ -36,6 +37,7 @@ const INVENTORY: u8 = b's';
 pub(crate) const REPLACEMENT: &[u8] = b"h";
 const CHECKPOINT: u8 = b'c';
 const OFFSET_INDEX: u8 = b'i';
+const TABLE: u8 = b'm';
 const REJECTED: u8 = b'x';
 const REWRITTEN: u8 = b'k';
 const ABORTED: u8 = b't';
@@ -45,6 +47,18 @@ const ADDRESS: u8 = b'n';
 
 pub(crate) fn checkpoint_key(index: LogIndex) -> Vec<u8> {
     positioned(CHECKPOINT, index.get())
+}
+
+pub(crate) fn checkpoint_keys_from(index: LogIndex) -> Range<Vec<u8>> {
+    checkpoint_key(index)..vec![CHECKPOINT + 1]
+}
+
+pub(crate) fn table_key(key: &[u8]) -> Vec<u8> {
+    [&[TABLE], key].concat()
+}
+
+pub(crate) fn all_table_keys() -> Range<Vec<u8>> {
+    vec![TABLE]..vec![TABLE + 1]
 }
 
 pub(crate) fn offset_index_key(base_offset: Offset) -> Vec<u8> {

@@ -33,8 +33,8 @@ pub const PARTITION_OWNERS_MAX: usize = 1_000;
 pub const PARTITION_TRANSACTIONS_MAX: usize = 1_000;
 
 /// Maximum number of message ids that one partition remembers. While this number is reached, the partition
-/// refuses records with a new message id.
-pub const PARTITION_MESSAGE_IDS_MAX: usize = 500_000;
+/// refuses records with a new message id. Below format level 4, it is 500,000.
+pub const PARTITION_MESSAGE_IDS_MAX: usize = 8_000_000;
 
 /// Size of the records between two checkpoints of a partition, in bytes.
 pub const CHECKPOINT_INTERVAL_BYTES: u64 = 32 << 20;

@@ -53,7 +53,15 @@ impl ClientError {
                 definite: true,
                 last,
                 ..
-            } if last.code.needs_action() || last.exceeded_quota().is_some() => last.code,
+            } if last.code.needs_action()
+                || last.exceeded_quota().is_some()
+                || matches!(
+                    last.reason(),
+                    Some(ErrorReason::MessageIdsFull | ErrorReason::ProducersFull)
+                ) =>
+            {
+                last.code
+            }
             Self::GaveUp {
                 definite: true,
                 last,

@@ -23,6 +23,9 @@ pub(crate) const fn of_reason(reason: ErrorReason) -> Option<&'static str> {
             Some("the reason is CLUSTER_STANDBY; `standby status` shows the state of this cluster")
         }
         ErrorReason::AdministratorOnly => Some("use the key of an administrator"),
+        ErrorReason::MessageIdsFull | ErrorReason::ProducersFull => {
+            Some("`doctor` shows the limit, and the topic that uses most of it")
+        }
         ErrorReason::TooManyReceivers => Some("`subscription leases` shows the workers that wait"),
         ErrorReason::SubjectNotFound | ErrorReason::SchemaNotFound => {
             Some("`subject list --deleted` shows the subjects, `subject register` adds a schema")

@@ -4,7 +4,7 @@ mod conditional;
 mod groups;
 mod jobs;
 mod pipelined;
-mod producers;
+pub(crate) mod producers;
 mod readers;
 pub(crate) mod transactions;
 

@@ -20,7 +20,7 @@ const RECORDS_MAX: usize = 4;
 const ATTEMPTS: u32 = 12;
 const AGAIN_ONE_IN: u32 = 6;
 /// Deduplication window of message IDs, longer than any difference between clocks. Milliseconds.
-const WINDOW_MS: u32 = 3 * 3_600_000;
+pub(crate) const WINDOW_MS: u32 = 3 * 3_600_000;
 
 fn some_values(field: &mut ClientContext, process: &mut Process) -> Vec<RecordValue> {
     let count = field.rng.random_range(1..=RECORDS_MAX);

@@ -53,6 +53,10 @@ pub enum ErrorReason {
     NotPermittedForSubject,
     /// With `InvalidArgument`: another schema refers to the version that would be deleted.
     VersionReferenced,
+    /// With `Overloaded`: the partition has no room for a new message id until older ones expire.
+    MessageIdsFull,
+    /// With `Overloaded`: the leader has no memory for a new producer until idle ones expire.
+    ProducersFull,
 }
 
 impl ErrorReason {
@@ -81,6 +85,8 @@ impl ErrorReason {
         Self::VersionNotSoftDeleted,
         Self::NotPermittedForSubject,
         Self::VersionReferenced,
+        Self::MessageIdsFull,
+        Self::ProducersFull,
     ];
 
     /// The reason as text, as sent and printed.
@@ -110,6 +116,8 @@ impl ErrorReason {
             Self::VersionNotSoftDeleted => "VERSION_NOT_SOFT_DELETED",
             Self::NotPermittedForSubject => "NOT_PERMITTED_FOR_SUBJECT",
             Self::VersionReferenced => "VERSION_REFERENCED",
+            Self::MessageIdsFull => "MESSAGE_IDS_FULL",
+            Self::ProducersFull => "PRODUCERS_FULL",
         }
     }
 

@@ -11,7 +11,9 @@ use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::{AppendError, Appended, Partition, Submitted, Ticket};
-use flotilla_state::partition::IdentifiedRecord;
+use flotilla_state::limits::PRODUCER_EXPIRY_MS;
+use flotilla_state::metadata::FormatLevel;
+use flotilla_state::partition::{IdentifiedRecord, IdleLimits};
 use flotilla_types::{MessageId, Offset, SourcePosition, Term, Timestamp};
 
 use super::appending::{BatchRules, Terms};
@@ -22,6 +24,9 @@ use super::{payload, seconds_warning};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::router::Located;
+
+/// From this format level on, a partition saves its message ids by their changes, and can have more of them.
+const TABLE_ROWS_LEVEL: FormatLevel = FormatLevel::new(4);
 
 /// The validated content of a request.
 pub(crate) enum Submission {
@@ -38,6 +43,7 @@ pub(crate) struct IdentifiedRecords {
     ids: Vec<Option<MessageId>>,
     slots: Vec<Slot>,
     config: TopicConfig,
+    level: FormatLevel,
 }
 
 /// The position of a record, as far as it is known.
@@ -81,7 +87,10 @@ impl Submission {
             node.require_support("source positions").await?;
         }
         let checks = schemas.of_topic(node, located, share).await?;
-        let submission = Self::unpack(payload, &located.config, rules, now, share).await?;
+        let mut submission = Self::unpack(payload, &located.config, rules, now, share).await?;
+        if let Self::Identified(records, _) = &mut submission {
+            records.level = node.state().format_level();
+        }
         if let Some(checks) = checks {
             checks
                 .validate(node, submission.unvalidated(), share)
@@ -187,6 +196,7 @@ impl IdentifiedRecords {
             ids,
             slots,
             config: *config,
+            level: FormatLevel::default(),
         })
     }
 
@@ -203,6 +213,20 @@ impl IdentifiedRecords {
         payload::pack(new.map(|(record, _)| record), &self.config, now)
     }
 
+    /// A burst of message ids cannot wait for the next round of retention, which would also do this.
+    async fn upgrade(&self, partition: &Partition) {
+        if self.level < TABLE_ROWS_LEVEL || !partition.needs_upgrade() {
+            return;
+        }
+        let limits = IdleLimits {
+            message_id_ms: self.config.deduplication_window_ms,
+            producer_ms: PRODUCER_EXPIRY_MS,
+        };
+        if let Err(error) = partition.forget_idle(limits, partition.clock()).await {
+            tracing::debug!(group = %partition.raft_group(), %error, "cannot upgrade the format of a partition");
+        }
+    }
+
     /// `batch` contains the records that are not known to be stored.
     async fn submit(
         mut self,
@@ -210,6 +234,7 @@ impl IdentifiedRecords {
         partition: Partition,
         now: Timestamp,
     ) -> Result<Taken, SubmitError> {
+        self.upgrade(&partition).await;
         loop {
             let new = self.new_records();
             let term = partition.leadership().epoch.to_term();

@@ -4,6 +4,7 @@
 //! Partitions are checked one after the other, so that the proposals of a node with thousands of partitions are
 //! distributed over time. A partition that is not finished in one round is continued in the next one.
 
+mod deduplication;
 mod surplus;
 
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use flotilla_config::TopicConfig;
 use flotilla_raft::Partition;
-use flotilla_state::metadata::FormatLevel;
+use flotilla_state::metadata::{FormatLevel, Restore, Topic};
 use flotilla_types::PartitionId;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -35,6 +36,7 @@ const LEVEL: FormatLevel = FormatLevel::new(1);
 pub(crate) async fn run(node: Arc<Node>, jobs: Arc<JobService>) {
     let mut ticks = interval(node.config.retention_check());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    deduplication::describe_metrics();
     let mut delays = Delays::default();
     loop {
         tokio::select! {
@@ -49,6 +51,7 @@ pub(crate) async fn run(node: Arc<Node>, jobs: Arc<JobService>) {
 }
 
 async fn check_all(node: &Node, jobs: &JobService, delays: &mut Delays) {
+    deduplication::report(node);
     let mut led_count = 0_u32;
     let subscribed = Subscribed::of(&node.state());
     let mut surpluses = Vec::new();
@@ -64,6 +67,13 @@ async fn check_all(node: &Node, jobs: &JobService, delays: &mut Delays) {
         }
         correct_clock(node, &partition).await;
         retain(node, &partition, &config).await;
+        // The settings may have changed during this round, and may be outdated before the node has joined.
+        let has_joined = *node.joined.borrow();
+        let state = node.state();
+        if has_joined && let Some(topic) = state.topic(id.topic) {
+            delete_expired(node, topic, &partition).await;
+            deduplication::forget_idle(node, topic, &partition).await;
+        }
     }
     node.meters.led_partitions.set(led_count);
     surplus::delete(node, jobs, &subscribed, surpluses, delays).await;
@@ -122,6 +132,18 @@ async fn correct_clock(node: &Node, partition: &Partition) {
             tracing::debug!(%group, %error, "cannot set the time of a partition back")
         }
         Err(_) => {}
+    }
+}
+
+/// Deletes exactly the records that readers no longer get.
+async fn delete_expired(node: &Node, topic: &Topic, partition: &Partition) {
+    if !node.agreed_time.is_agreed() || Restore::is_hidden(topic) {
+        return;
+    }
+    let deletion =
+        partition.delete_expired(topic.config.retention_ms(), node.deletion_time().get());
+    if let Ok(Err(error)) = timeout(STEP_TIMEOUT, deletion).await {
+        tracing::debug!(group = %partition.raft_group(), %error, "cannot delete expired records");
     }
 }
 

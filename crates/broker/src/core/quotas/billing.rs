@@ -36,7 +36,8 @@ pub(super) fn billed_bytes(partition: &Partition, config: &TopicConfig) -> u64 {
     let bytes = if config.cleanup_policy.compacts() {
         partition.retained_bytes()
     } else {
-        partition.stored_bytes()
+        // The deleted bytes that are subtracted below may already be purged.
+        partition.stored_bytes().max(partition.retained_bytes())
     };
     let deleted = partition.deleted_bytes();
     let Some(retention_bytes) = config.retention_bytes() else {

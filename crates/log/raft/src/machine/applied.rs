@@ -10,6 +10,7 @@ use flotilla_types::{LogIndex, Offset, Term, Timestamp};
 use super::aborts::Aborts;
 use super::partition::Published;
 use super::save_budget::SaveBudget;
+use super::table_memory::MemoryCharge;
 use crate::rows::{Image, IndexRow};
 use crate::type_config::{RaftLogId, StoredMembership};
 
@@ -36,6 +37,12 @@ pub(super) struct Inner {
     /// installation of a checkpoint, until the replica reaches the command with which the other replicas moved
     /// their log start offset.
     pub(super) available_from: Offset,
+    /// A stored checkpoint without retained records before it, which need not end an interval.
+    pub(super) deleted_through: Option<LogIndex>,
+    /// The log start offset for which such a checkpoint was last sought.
+    pub(super) examined_start: Offset,
+    /// `None` unless the replica runs in a node.
+    pub(super) memory: Option<MemoryCharge>,
 }
 
 /// Rows that were computed since the last save.
@@ -77,7 +84,7 @@ impl Inner {
                     self.unsaved.index_rows.insert(base_offset, row);
                 }
                 Change::Boundary(checkpoint) => {
-                    let image = self.image();
+                    let image = self.checkpoint_image();
                     self.unsaved.checkpoints.push((checkpoint.index, image));
                     self.unsaved.boundaries.push(checkpoint.index);
                 }
@@ -110,13 +117,7 @@ impl Inner {
                 }
             }
         }
-        if let PartitionCommand::Append(_)
-        | PartitionCommand::IdentifiedAppend(_)
-        | PartitionCommand::ResumedAppend(_)
-        | PartitionCommand::RestoredAppend(_)
-        | PartitionCommand::TransactionalAppend(_)
-        | PartitionCommand::PositionedAppend(_) = command
-        {
+        if command.batch().is_some() {
             self.note_position(index, &applied.outcome);
         }
         applied.outcome
@@ -139,17 +140,32 @@ impl Inner {
             | Outcome::ClockSet
             | Outcome::CompactionBegun { .. }
             | Outcome::Rewritten
+            | Outcome::IdleForgotten
             | Outcome::MessageIdForgotten
             | Outcome::TransactionEnded
             | Outcome::Fenced { .. } => {}
         }
     }
 
-    pub(super) fn image(&self) -> Image {
+    pub(super) fn purge_point(&self) -> Option<LogIndex> {
+        self.state.purge_point().max(self.deleted_through)
+    }
+
+    pub(super) fn update_memory(&mut self) {
+        if let Some(memory) = &mut self.memory {
+            memory.update(&self.state);
+        }
+    }
+
+    pub(super) fn checkpoint_image(&self) -> Image {
+        self.image_with(self.state.encode_checkpoint())
+    }
+
+    pub(super) fn image_with(&self, state: Vec<u8>) -> Image {
         Image {
             applied: self.applied,
             membership: self.membership.clone(),
-            state: self.state.encode().into(),
+            state: state.into(),
         }
     }
 
@@ -186,7 +202,7 @@ impl Inner {
             stable_offset: self.state.stable_offset(),
             applied: self.applied.map(|id| LogIndex::new(id.index)),
             applied_term: self.applied.map(|id| Term::new(id.leader_id.term)),
-            purge_point: self.state.purge_point(),
+            purge_point: self.purge_point(),
         }
     }
 }

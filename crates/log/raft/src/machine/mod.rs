@@ -6,11 +6,13 @@
 
 mod aborts;
 mod applied;
+mod deleted_prefix;
 mod opening;
 mod partition;
 mod replay;
 mod save_budget;
 mod small;
+mod table_memory;
 
 use std::io;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ pub(crate) use partition::{IndexBound, OldestKept, PartitionCell, Place, Publish
 pub use replay::StoredRecords;
 pub(crate) use replay::{Replayed, replay_partition, replay_small};
 pub(crate) use small::{CoordinatorCell, MetadataCell};
+pub use table_memory::{MemoryPool, TableMemory};
 
 use crate::blocking::blocking;
 use crate::log_store::{Gaps, MachineProgress};
@@ -79,7 +82,7 @@ impl Machine {
         }
     }
 
-    /// The snapshot that a follower needs instead of purged entries. It is durable when the function returns.
+    /// Makes the next snapshot durable. openraft uses only its position: followers get [`Self::current_image`].
     async fn build_image(&self) -> io::Result<Image> {
         match self {
             Self::Partition(cell) => cell.build_checkpoint().await,

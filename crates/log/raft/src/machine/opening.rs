@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 
 use bytes::Bytes;
 use flotilla_state::partition::PartitionState;
@@ -12,8 +13,8 @@ use super::read_row;
 use crate::codec::{decode_log_id, to_log_id};
 use crate::log_store::{completion, wait};
 use crate::rows::{
-    INSTALLED, Image, IndexRow, all_rejected_keys, checkpoint_key, decode_rewritten, position_of,
-    rewritten_keys_before,
+    INSTALLED, Image, IndexRow, all_rejected_keys, all_table_keys, checkpoint_keys_from,
+    decode_rewritten, position_of, rewritten_keys_before,
 };
 
 /// Maximum number of rejected appends that are read at startup. Appends are rejected only if the leader changes
@@ -29,13 +30,19 @@ pub(super) fn checkpoint_of_purged(
     purged: LogIndex,
     state: &PartitionState,
 ) -> io::Result<(LogIndex, Offset)> {
-    let later = state.purge_point().filter(|at| *at > purged);
-    for index in [purged].into_iter().chain(later) {
-        let row = log.row(&checkpoint_key(index)).map_err(io::Error::other)?;
-        let Some(bytes) = row else { continue };
+    let mut rows = log
+        .rows(checkpoint_keys_from(purged), 1)
+        .map_err(io::Error::other)?;
+    if let Some((key, bytes)) = rows.pop()
+        && let Some(index) = position_of(&key).map(LogIndex::new)
+    {
         let image = Image::decode(Bytes::from(bytes)).map_err(io::Error::other)?;
-        let state = PartitionState::decode(&image.state).map_err(io::Error::other)?;
-        return Ok((index, state.next_offset()));
+        let end = PartitionState::decode(&image.state)
+            .map_err(io::Error::other)?
+            .next_offset();
+        if index == purged || Some(index) <= state.purge_point() || end <= state.log_start() {
+            return Ok((index, end));
+        }
     }
     Err(io::Error::other(format!(
         "raft group {} is purged up to entry {purged}, but the checkpoint at this entry is missing",
@@ -90,22 +97,46 @@ pub(super) fn load_rejected(log: &GroupLog) -> io::Result<BTreeSet<LogIndex>> {
 /// The entries with the records that compaction has left, by run.
 pub(super) fn load_rewritten(log: &GroupLog) -> io::Result<BTreeMap<u64, Vec<IndexRow>>> {
     let mut rewritten: BTreeMap<u64, Vec<IndexRow>> = BTreeMap::new();
-    let mut keys = rewritten_keys_before(u64::MAX);
-    loop {
-        let rows = log
-            .rows(keys.clone(), ROWS_AT_A_TIME)
-            .map_err(io::Error::other)?;
-        let Some((last, _)) = rows.last() else {
-            return Ok(rewritten);
-        };
-        keys.start.clone_from(last);
-        keys.start.push(0);
-        for (key, value) in rows {
-            let (run, row) = decode_rewritten(&key, &value)
-                .ok_or_else(|| io::Error::other("a row of the compaction is damaged"))?;
-            rewritten.entry(run).or_default().push(row);
-        }
+    for row in scan(log, rewritten_keys_before(u64::MAX)) {
+        let (key, value) = row?;
+        let (run, row) = decode_rewritten(&key, &value)
+            .ok_or_else(|| io::Error::other("a row of the compaction is damaged"))?;
+        rewritten.entry(run).or_default().push(row);
     }
+    Ok(rewritten)
+}
+
+/// The state of the applied image, with its table rows.
+pub(super) fn load_state(log: &GroupLog, image: &Image) -> io::Result<PartitionState> {
+    let mut failure = None;
+    let rows = scan(log, all_table_keys()).map_while(|row| match row {
+        Ok((mut key, value)) => Some((key.split_off(1), value)),
+        Err(error) => {
+            failure = Some(error);
+            None
+        }
+    });
+    let state = PartitionState::load(&image.state, rows);
+    match failure {
+        Some(error) => Err(error),
+        None => state.map_err(io::Error::other),
+    }
+}
+
+/// The keys and values of a range. Only some of them are in memory at a time.
+fn scan(
+    log: &GroupLog,
+    mut keys: Range<Vec<u8>>,
+) -> impl Iterator<Item = io::Result<(Vec<u8>, Vec<u8>)>> {
+    let pages = std::iter::from_fn(move || match log.rows(keys.clone(), ROWS_AT_A_TIME) {
+        Ok(rows) => {
+            keys.start.clone_from(&rows.last()?.0);
+            keys.start.push(0);
+            Some(rows.into_iter().map(Ok).collect())
+        }
+        Err(error) => Some(vec![Err(io::Error::other(error))]),
+    });
+    pages.flatten()
 }
 
 #[cfg(test)]

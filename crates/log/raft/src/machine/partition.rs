@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_state::partition::{PartitionCommand, PartitionState};
+use flotilla_state::partition::{PartitionCommand, PartitionState, TableRow};
 use flotilla_storage::{Completion, GroupLog, Row};
 use flotilla_types::{Defect, LogIndex, Offset, Term, Timestamp, invariant};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
@@ -18,10 +18,13 @@ use tokio::time::Instant;
 
 use super::aborts::Aborts;
 use super::applied::{Inner, Unsaved};
+use super::deleted_prefix::DeletedPrefix;
 use super::opening::{
-    checkpoint_of_purged, finish_installation, load_rejected, load_rewritten, require_log,
+    checkpoint_of_purged, finish_installation, load_rejected, load_rewritten, load_state,
+    require_log,
 };
 use super::save_budget::SaveBudget;
+use super::table_memory::{MemoryCharge, TableMemory};
 use super::{read_row, stored_membership};
 use crate::archive::Archive;
 use crate::blocking::blocking;
@@ -29,8 +32,8 @@ use crate::codec::encode_log_id;
 use crate::log_store::{completion, wait};
 use crate::rows::{
     APPLIED, INSTALLED, Image, IndexRow, aborted_keys_through, all_offset_index_keys,
-    all_rejected_keys, checkpoint_key, checkpoint_keys_below, encode_aborted, offset_index_key,
-    rejected_key, rewritten_key, rewritten_keys_before,
+    all_rejected_keys, all_table_keys, checkpoint_key, checkpoint_keys_below, encode_aborted,
+    offset_index_key, rejected_key, rewritten_key, rewritten_keys_before, table_key,
 };
 use crate::type_config::{Payload, RaftLogId, Reply, StoredMembership};
 
@@ -73,6 +76,8 @@ pub(crate) struct PartitionCell {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Saving {
     Allowed,
+    /// The rows already belong to a checkpoint that is being installed.
+    Suspended,
     /// The replica is closed. Its rows may already belong to a later generation of the group.
     Ended,
 }
@@ -115,11 +120,7 @@ impl PartitionCell {
         let saved = read_row(&log, APPLIED.to_vec()).await?;
         let image = match saved {
             Some(bytes) => Image::decode(bytes).map_err(io::Error::other)?,
-            None => Image {
-                applied: None,
-                membership: StoredMembership::default(),
-                state: PartitionState::default().encode().into(),
-            },
+            None => initial_image(),
         };
         finish_installation(&log).await?;
         require_log(&log, &image)?;
@@ -128,7 +129,7 @@ impl PartitionCell {
     }
 
     fn restore(log: GroupLog, image: Image) -> io::Result<Self> {
-        let state = PartitionState::decode(&image.state).map_err(io::Error::other)?;
+        let state = load_state(&log, &image)?;
         let boundaries: Vec<_> = state
             .checkpoints()
             .map(|checkpoint| checkpoint.index)
@@ -151,6 +152,9 @@ impl PartitionCell {
             unsaved: Unsaved::default(),
             save_budget: SaveBudget::after_image(image.state.len()),
             snapshot,
+            deleted_through: snapshot,
+            examined_start: Offset::ZERO,
+            memory: None,
             available_from: available_from.unwrap_or(Offset::ZERO),
         };
         let (published, _) = watch::channel(inner.published());
@@ -165,6 +169,16 @@ impl PartitionCell {
             watched: Notify::new(),
             archive: None,
         })
+    }
+
+    pub(crate) fn charge_to(&mut self, memory: Arc<TableMemory>) {
+        let inner = self.inner.get_mut();
+        inner.memory = Some(MemoryCharge::new(memory, &inner.state));
+    }
+
+    /// For a removed replica, to which idle connections may still have handles.
+    pub(crate) fn release_memory(&self) {
+        self.inner.write().memory = None;
     }
 
     /// A follower that is watched learns of each commit at once.
@@ -268,6 +282,13 @@ impl PartitionCell {
         })
     }
 
+    /// Whether the compacted part of the log contains records that were deleted after its run.
+    pub(crate) fn has_deleted_compacted_records(&self) -> bool {
+        self.with_state(|state| state.compacted().is_some())
+            && self.with_compacted(|rows, end| rows.first().map_or(end, |row| row.base_offset))
+                < self.with_state(PartitionState::log_start)
+    }
+
     /// Calls `find` with the rows of the compacted part of the log, and its end.
     fn with_compacted(&self, find: impl FnOnce(&[IndexRow], Offset) -> Offset) -> Offset {
         let inner = self.inner.read();
@@ -346,6 +367,7 @@ impl PartitionCell {
     pub(super) fn publish(&self) {
         let (published, boundaries, save) = {
             let mut inner = self.inner.write();
+            inner.update_memory();
             let save = inner.save_budget.allows_save_between_rounds()
                 || !inner.unsaved.checkpoints.is_empty();
             let boundaries = std::mem::take(&mut inner.unsaved.boundaries);
@@ -392,21 +414,24 @@ impl PartitionCell {
     /// From now on nothing is saved, even if other tasks still have a handle to the replica.
     pub(crate) fn close(&self) {
         *self.saving.lock() = Saving::Ended;
+        self.release_memory();
     }
 
     fn save_then(&self, done: Option<Completion>) {
         let saving = self.saving.lock();
-        if *saving == Saving::Ended {
+        if *saving != Saving::Allowed {
             return;
         }
-        let (image, unsaved) = {
+        let (image, table_rows, unsaved) = {
             let mut inner = self.inner.write();
-            let image = inner.image();
+            let saved = inner.state.save();
+            let image = inner.image_with(saved.head);
             inner.save_budget = SaveBudget::after_image(image.state.len());
-            (image, std::mem::take(&mut inner.unsaved))
+            (image, saved.rows, std::mem::take(&mut inner.unsaved))
         };
         let after = image.applied.map(|id| LogIndex::new(id.index));
         let mut rows = vec![put(APPLIED.to_vec(), image.encode())];
+        rows.extend(table_rows.into_iter().map(table_row));
         let obsolete = unsaved.compacted.map(rewritten_keys_before);
         rows.extend(obsolete.map(delete));
         let rewritten = unsaved.rewritten.iter();
@@ -425,13 +450,63 @@ impl PartitionCell {
         self.log.write_rows(after, rows, done);
     }
 
+    /// Moves the purge point to the end of the deleted batches, if that is inside an interval.
+    pub(crate) async fn checkpoint_deleted(&self) -> io::Result<()> {
+        let _turn = self.replacing.lock().await;
+        let Some((snapshot, prefix)) = self.deleted_prefix() else {
+            return Ok(());
+        };
+        let image = match snapshot {
+            Some(index) => self.checkpoint(index).await?,
+            None => initial_image(),
+        };
+        let log = self.log.clone();
+        let log_start = prefix.log_start;
+        let found = blocking(move || prefix.checkpoint(&log, image))
+            .await
+            .map_err(io::Error::other)??;
+        let mut inner = self.inner.write();
+        inner.examined_start = log_start;
+        if let Some((index, image)) = found {
+            inner.unsaved.checkpoints.push((index, image));
+            inner.unsaved.dirty = true;
+            inner.deleted_through = Some(index);
+        }
+        Ok(())
+    }
+
+    /// Also returns the snapshot from which the replay starts. Whole intervals are purged first, because they need none.
+    fn deleted_prefix(&self) -> Option<(Option<LogIndex>, DeletedPrefix)> {
+        let inner = self.inner.read();
+        let state = &inner.state;
+        // Releases before format level 4 expect a snapshot at the end of an interval.
+        let is_due = state.has_table_rows()
+            && state.has_partly_deleted_interval()
+            && state.log_start() > inner.examined_start
+            && inner.purge_point() <= inner.snapshot;
+        if !is_due {
+            return None;
+        }
+        let prefix = DeletedPrefix {
+            applied: LogIndex::new(inner.applied?.index),
+            log_start: state.log_start(),
+            rejected: inner.rejected.clone(),
+        };
+        Some((inner.snapshot, prefix))
+    }
+
+    pub(crate) fn purge_point(&self) -> Option<LogIndex> {
+        let deleted_through = self.inner.read().deleted_through;
+        self.published().purge_point.max(deleted_through)
+    }
+
     /// The checkpoint at the purge point. It is durable when the function returns; only then may the log below it
     /// be deleted.
     pub(super) async fn build_checkpoint(&self) -> io::Result<Image> {
         let _turn = self.replacing.lock().await;
         let (index, kept) = {
             let inner = self.inner.read();
-            (inner.state.purge_point(), inner.snapshot)
+            (inner.purge_point(), inner.snapshot)
         };
         if let Some(kept) = kept.filter(|kept| index <= Some(*kept)) {
             // A checkpoint was installed after this one was requested.
@@ -441,7 +516,7 @@ impl PartitionCell {
             io::Error::other("the log is purged, but the checkpoint for the purged part is missing")
         })?;
         if Defect::SnapshotOfLatest.is_planted() {
-            let image = self.inner.read().image();
+            let image = self.inner.read().checkpoint_image();
             index = image.applied.map_or(index, |id| LogIndex::new(id.index));
             let row = put(checkpoint_key(index), image.encode());
             self.log.write_rows(Some(index), vec![row], None);
@@ -464,7 +539,7 @@ impl PartitionCell {
                 return Ok(None);
             };
             match self.checkpoint(index).await {
-                Ok(image) => return Ok(Some(image)),
+                Ok(image) => return self.complete_snapshot(image).map(Some),
                 // A newer checkpoint has replaced this one in the meantime.
                 Err(_) if self.inner.read().snapshot != snapshot => {}
                 Err(error) => return Err(error),
@@ -472,10 +547,28 @@ impl PartitionCell {
         }
     }
 
+    /// Adds the message IDs that the image of a checkpoint leaves out.
+    fn complete_snapshot(&self, mut image: Image) -> io::Result<Image> {
+        if self.with_state(PartitionState::has_table_rows) {
+            let checkpoint = PartitionState::decode(&image.state).map_err(io::Error::other)?;
+            image.state = self
+                .with_state(|current| checkpoint.encode_snapshot(current))
+                .into();
+        }
+        Ok(image)
+    }
+
     /// Installs the checkpoint of the leader. openraft then purges the old log, which is entirely below the
     /// checkpoint.
-    pub(super) async fn install(&self, image: Image) -> io::Result<()> {
-        let state = PartitionState::decode(&image.state).map_err(io::Error::other)?;
+    pub(super) async fn install(&self, mut image: Image) -> io::Result<()> {
+        let received = std::mem::take(&mut image.state);
+        let decoding = blocking(move || {
+            let mut state = PartitionState::decode(&received).map_err(io::Error::other)?;
+            drop(received);
+            state.mark_all_changed();
+            io::Result::Ok((state.save(), state))
+        });
+        let (saved, state) = decoding.await.map_err(io::Error::other)??;
         let applied = image
             .applied
             .ok_or_else(|| io::Error::other("the checkpoint does not contain its log ID"))?;
@@ -488,16 +581,21 @@ impl PartitionCell {
                 state.next_offset()
             )));
         }
-        let encoded = image.encode();
-        let rows = vec![
+        image.state = state.encode_checkpoint().into();
+        let checkpoint = image.encode();
+        image.state = saved.head.into();
+        let mut rows = vec![
+            delete(all_table_keys()),
             delete(all_offset_index_keys()),
             delete(all_rejected_keys()),
             delete(rewritten_keys_before(u64::MAX)),
             delete(checkpoint_keys_below(index)),
-            put(checkpoint_key(index), encoded.clone()),
-            put(APPLIED.to_vec(), encoded),
+            put(checkpoint_key(index), checkpoint),
+            put(APPLIED.to_vec(), image.encode()),
             put(INSTALLED.to_vec(), encode_log_id(&applied)),
         ];
+        rows.extend(saved.rows.into_iter().map(table_row));
+        self.change_saving(Saving::Allowed, Saving::Suspended);
         let (done, durable) = completion();
         self.log.write_rows(None, rows, Some(done));
         wait(durable).await?;
@@ -515,10 +613,18 @@ impl PartitionCell {
             inner.snapshot = Some(index);
             *self.oldest_kept.lock() = None;
         }
+        self.change_saving(Saving::Suspended, Saving::Allowed);
         self.publish();
         // The rows of earlier aborts stay until the next purge, but the unsaved ones are lost.
         self.aborts.note_purge();
         Ok(())
+    }
+
+    fn change_saving(&self, from: Saving, to: Saving) {
+        let mut saving = self.saving.lock();
+        if *saving == from {
+            *saving = to;
+        }
     }
 
     async fn checkpoint(&self, index: LogIndex) -> io::Result<Image> {
@@ -556,6 +662,22 @@ impl PartitionCell {
         rows.extend(aborted.map(delete));
         self.aborts.note_purge();
         self.log.write_rows(None, rows, None);
+    }
+}
+
+fn initial_image() -> Image {
+    Image {
+        applied: None,
+        membership: StoredMembership::default(),
+        state: PartitionState::default().encode().into(),
+    }
+}
+
+fn table_row(row: TableRow) -> Row {
+    let key = table_key(&row.key);
+    match row.value {
+        Some(value) => put(key, value.into()),
+        None => Row::Delete { key },
     }
 }
 

@@ -1,7 +1,8 @@
 //! Decides when the state of a partition is saved.
 //!
-//! A save writes the whole image, which grows with message IDs, producers and checkpoints. For appends, it only shortens the
-//! replay after a crash. So it waits until applied entries and time have paid for it.
+//! A save writes the whole image, which grows with owners and open transactions, and below format level 4 also with message IDs,
+//! producers and checkpoints. For appends, it only shortens the replay
+//! after a crash. So it waits until applied entries and time have paid for it.
 
 use tokio::time::Instant;
 

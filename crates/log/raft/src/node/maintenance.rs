@@ -16,6 +16,8 @@ const COMPACTION_TIMEOUT: Duration = Duration::from_secs(30);
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Idle groups rarely need maintenance, and may be thousands.
 const ROUNDS_PER_IDLE_ROUND: u32 = 4;
+/// A purge inside an interval reads the deleted entries and needs a sync, so deletions are collected for a while.
+const ROUNDS_PER_PARTIAL_PURGE: u32 = 15;
 
 impl RaftNode {
     /// Runs until the node is dropped. The disk is monitored by a separate task, because the other tasks may have
@@ -26,6 +28,15 @@ impl RaftNode {
         self.repeat(move |node| {
             round = (round + 1) % ROUNDS_PER_IDLE_ROUND;
             async move { node.maintain_groups(round == 0).await }
+        });
+        let mut round = 0;
+        self.repeat(move |node| {
+            round = (round + 1) % ROUNDS_PER_PARTIAL_PURGE;
+            async move {
+                if round == 0 {
+                    node.checkpoint_deleted().await;
+                }
+            }
         });
         let mut broken_links = BrokenLinks::default();
         self.repeat(move |node| {
@@ -62,6 +73,16 @@ impl RaftNode {
         storage_conditions::update(&self.storage, self.conditions());
         self.check_strained_disk().await;
         self.check_clock().await;
+    }
+
+    async fn checkpoint_deleted(&self) {
+        for replica in self.groups.all() {
+            if let Replica::Partition(partition) = &replica
+                && let Err(error) = partition.cell().checkpoint_deleted().await
+            {
+                tracing::warn!(group = %partition.raft_group(), %error, "cannot purge deleted records; trying again later");
+            }
+        }
     }
 
     async fn maintain_groups(&self, includes_idle: bool) {

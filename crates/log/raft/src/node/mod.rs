@@ -51,7 +51,7 @@ use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};
 use crate::group::{Activated, Election, Exclusion, Group, GroupParts, Tenure, Timing};
 use crate::log_store::{GroupCommit, LogStore, Pace};
-use crate::machine::{CoordinatorCell, Machine, PartitionCell, Raft, StateMachine};
+use crate::machine::{CoordinatorCell, Machine, PartitionCell, Raft, StateMachine, TableMemory};
 use crate::partition::Partition;
 use crate::peer::{Connector, Credentials, Links, NetworkFactory, PeerServer};
 use crate::replica::{Coordinator, GroupTable, Replica};
@@ -131,6 +131,7 @@ pub struct RaftNode {
     emptying: tokio::sync::Mutex<()>,
     group_commit: Arc<GroupCommit>,
     catch_up: Pace,
+    table_memory: Arc<TableMemory>,
     archive: OnceLock<Arc<dyn Archive>>,
     /// Notified when storage has found damaged replicas.
     damage: Arc<Notify>,
@@ -163,6 +164,7 @@ impl RaftNode {
             node: identity.node,
             group_commit: Arc::default(),
             archive: OnceLock::new(),
+            table_memory: Arc::new(TableMemory::new(config.deduplication_memory_bytes)),
             catch_up: Pace::new(config.catch_up_bytes_per_second),
             config,
             groups: Arc::default(),
@@ -194,6 +196,10 @@ impl RaftNode {
 
     pub fn id(&self) -> NodeId {
         self.node
+    }
+
+    pub fn table_memory(&self) -> &TableMemory {
+        &self.table_memory
     }
 
     /// Sets the archive for the partitions that are opened from now on. Only the first call has an effect.
@@ -292,9 +298,10 @@ impl RaftNode {
                 let cell = PartitionCell::open(opened).await;
                 let mut cell = recovered(spec.id, Ok(cell))?;
                 cell.archive = self.archive.get().cloned();
+                cell.charge_to(self.table_memory.clone());
                 let cell = Arc::new(cell);
                 let group = self.build(log, Machine::Partition(cell.clone())).await?;
-                let partition = Partition::new(group.clone(), cell);
+                let partition = Partition::new(group.clone(), cell, self.table_memory.clone());
                 (group, Replica::Partition(partition))
             }
             GroupKind::Coordinator => {
@@ -362,6 +369,9 @@ impl RaftNode {
             if let Some(replica) = self.groups.remove(id) {
                 // An error means that the group has already stopped.
                 let _ = replica.group().raft.shutdown().await;
+                if let Replica::Partition(partition) = &replica {
+                    partition.cell().release_memory();
+                }
             }
             self.forget_parked(id).await;
             let done = Box::new(move |result: Result<(), StorageError>| {

@@ -12,6 +12,8 @@
 mod backup;
 mod chain;
 mod compaction;
+mod deduplication;
+mod expiry;
 mod fencing;
 mod isolation;
 mod ledger;
@@ -23,6 +25,8 @@ mod tiering;
 
 #[cfg(test)]
 mod compaction_test;
+#[cfg(test)]
+mod deduplication_test;
 #[cfg(test)]
 mod transactions_test;
 
@@ -40,6 +44,7 @@ use tokio::sync::oneshot;
 pub use self::backup::Epochs;
 pub use self::chain::AppendChain;
 pub use self::compaction::{CompactionError, CompactionPlan};
+use self::expiry::Expiry;
 pub use self::fencing::Fenced;
 pub use self::isolation::{Ends, Isolation};
 use self::ledger::{Ledger, PendingProposal};
@@ -48,7 +53,7 @@ use self::terms::{Extra, Step};
 use self::ticket::{Accepted, appended};
 pub use self::ticket::{Appended, Submitted, Ticket};
 use crate::group::{Group, Leadership, ProposeError, ReplicaProgress};
-use crate::machine::{PartitionCell, Published};
+use crate::machine::{PartitionCell, TableMemory};
 use crate::opaque::Opaque;
 use crate::positions::{self, Batches, Cursor, LentBatches, ReadError};
 use crate::type_config::Reply;
@@ -75,6 +80,8 @@ pub struct Partition {
 struct Appender {
     order: tokio::sync::Mutex<Order>,
     ledger: Arc<Ledger>,
+    memory: Arc<TableMemory>,
+    expiry: parking_lot::Mutex<Expiry>,
 }
 
 /// The state that the appender lock protects.
@@ -85,13 +92,15 @@ struct Order {
 }
 
 impl Partition {
-    pub(crate) fn new(group: Group, cell: Arc<PartitionCell>) -> Self {
+    pub(crate) fn new(group: Group, cell: Arc<PartitionCell>, memory: Arc<TableMemory>) -> Self {
         let appender = Appender {
             order: tokio::sync::Mutex::new(Order {
                 term: None,
                 last_timestamp: Timestamp::from_millis(0),
             }),
             ledger: Arc::default(),
+            memory,
+            expiry: parking_lot::Mutex::default(),
         };
         Self {
             group,
@@ -250,6 +259,7 @@ impl Partition {
                 };
                 match step {
                     Step::Propose(base_offset, extra) => {
+                        self.require_room_for_producer(batch)?;
                         return Ok(self.propose_batch(batch, base_offset, &order, extra).await);
                     }
                     Step::Duplicate(base_offset, end_offset) => {
@@ -312,6 +322,7 @@ impl Partition {
                 };
                 match admission {
                     IdAdmission::New => {
+                        self.require_room_for_ids(records)?;
                         let ids = Extra::Ids(window_ms, records);
                         let ticket = self.propose_batch(batch, base_offset, &order, ids).await;
                         return Ok(Submitted::Accepted(ticket));
@@ -502,7 +513,7 @@ impl Partition {
 
     /// The entry up to which the log should be purged, if it is not purged yet.
     pub(crate) fn purge_due(&self) -> Option<LogIndex> {
-        let Published { purge_point, .. } = self.cell.published();
+        let purge_point = self.cell.purge_point();
         let purged = self.group.log.bounds().last_purged.map(|id| id.index);
         purge_point.filter(|point| Some(*point) > purged)
     }

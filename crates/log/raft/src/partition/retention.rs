@@ -5,7 +5,7 @@ use flotilla_state::partition::{Outcome, PartitionCommand, PartitionState, Reten
 use flotilla_types::{Offset, Timestamp};
 use futures::future::BoxFuture;
 
-use super::{AppendError, Partition};
+use super::{AppendError, CompactionError, Partition};
 use crate::positions::{self, ReadError};
 
 impl Partition {
@@ -22,6 +22,34 @@ impl Partition {
         }
         self.propose_command(&step.into_command(), now).await?;
         Ok(true)
+    }
+
+    /// Records that were appended before this time have expired, by this retention or by an earlier one.
+    pub fn oldest_kept(&self, retention_ms: Option<u64>, now: Timestamp) -> Option<Timestamp> {
+        let term = self.group.leading_term();
+        self.appender.expiry.lock().advance(term, retention_ms, now)
+    }
+
+    /// Deletes the expired records that share their interval with later ones, unless that was done a short time ago.
+    pub async fn delete_expired(
+        &self,
+        retention_ms: Option<u64>,
+        now: Timestamp,
+    ) -> Result<(), CompactionError> {
+        let Some(oldest) = self.oldest_kept(retention_ms, now) else {
+            return Ok(());
+        };
+        if !self.appender.expiry.lock().is_deletion_due() {
+            return Ok(());
+        }
+        // A new leader may not know yet that the records before its log are in the archive.
+        self.wait_settled().await?;
+        let start = self.log_start(Some(oldest)).await?;
+        if start > self.trimmed_to() {
+            self.delete_records(start, now).await?;
+        }
+        self.appender.expiry.lock().note_deleted(oldest);
+        Ok(())
     }
 
     /// The log start offset after the deletion of the records that exceed `retention_bytes`. `None` if there are none.

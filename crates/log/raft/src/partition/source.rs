@@ -5,7 +5,9 @@ use flotilla_storage::GroupLog;
 use flotilla_types::{Defect, LogIndex, Offset, Timestamp};
 
 use crate::machine::{PartitionCell, PurgeCount};
-use crate::positions::{ReadError, archived, batch_of, batches_at, find, hole_at, read_entries};
+use crate::positions::{
+    ReadError, archived, batch_of, batches_at, find, first_unpurged, hole_at, read_entries,
+};
 
 /// Bytes of entries that are read at a time.
 const READ_BYTES: usize = 2 << 20;
@@ -114,6 +116,7 @@ impl<'a> Source<'a> {
         let last = entries.iter().flatten().last().map(|entry| entry.id.index);
         if self.cell.published().local_start > self.offset
             || self.cell.place_of(self.offset).is_some()
+            || first_unpurged(self.log) > first
         {
             self.next = None;
             return Ok(None);

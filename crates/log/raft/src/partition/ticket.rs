@@ -78,6 +78,7 @@ pub(crate) fn appended(
             | Outcome::ClockSet
             | Outcome::CompactionBegun { .. }
             | Outcome::Rewritten
+            | Outcome::IdleForgotten
             | Outcome::MessageIdForgotten
             | Outcome::TransactionEnded
             | Outcome::Fenced { .. },

@@ -394,7 +394,7 @@ pub(crate) async fn find(
     Ok(row.map_or(first, |row| row.index.max(first)))
 }
 
-fn first_unpurged(log: &GroupLog) -> LogIndex {
+pub(crate) fn first_unpurged(log: &GroupLog) -> LogIndex {
     let last_purged = log.bounds().last_purged;
     last_purged.map_or(LogIndex::new(0), |id| id.index.next())
 }

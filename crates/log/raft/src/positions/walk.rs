@@ -4,7 +4,7 @@ use flotilla_state::partition::{PartitionState, append_time};
 use flotilla_storage::GroupLog;
 use flotilla_types::{LogIndex, Offset, Timestamp};
 
-use super::{READ_BYTES_MIN, ReadError, batch_of, hole_at, read_entries};
+use super::{READ_BYTES_MIN, ReadError, batch_of, first_unpurged, hole_at, read_entries};
 use crate::machine::{OldestKept, PartitionCell};
 
 /// A scan of the batches from `index` on, without those below `offset`.
@@ -31,7 +31,17 @@ impl Walk {
         oldest: Timestamp,
     ) -> Result<Option<OldestKept>, ReadError> {
         let range = self.index..applied.next();
-        let entries = read_entries(log, range, READ_BYTES_MIN).await?;
+        let entries = read_entries(log, range, READ_BYTES_MIN).await;
+        // The index can lead to deleted entries, which may have been purged since. Compaction moves retained ones, too.
+        let first = first_unpurged(log);
+        if first > self.index
+            && self.offset >= cell.published().local_start
+            && cell.place_of(self.offset).is_none()
+        {
+            self.index = first;
+            return Ok(None);
+        }
+        let entries = entries?;
         let Some(last) = entries.last() else {
             return Err(hole_at(self.index));
         };

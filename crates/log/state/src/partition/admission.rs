@@ -300,7 +300,7 @@ impl PartitionState {
             return IdAdmission::Pending;
         }
         let more = pending.message_ids.len() + records.len();
-        if self.message_ids.has_room(more, oldest) {
+        if self.has_room_for_ids(more, oldest) {
             IdAdmission::New
         } else {
             IdAdmission::Full

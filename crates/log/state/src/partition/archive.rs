@@ -111,7 +111,8 @@ impl ArchiveCommand {
                     return mismatch(state);
                 };
                 (state.next_offset, state.restored_end) = (Offset::new(*end), Offset::new(*end));
-                (state.owners, state.message_ids) = (saved.owners, saved.message_ids);
+                state.owners = saved.owners;
+                state.message_ids.replace_with(&saved.message_ids);
                 (state.now, state.offloaded_end) =
                     (state.now.max(saved.now), Offset::new(*local_start));
                 state.trim_to(Offset::new(*log_start), changes)
@@ -133,16 +134,21 @@ impl PartitionState {
             ..Self::new()
         };
         saved.message_ids.window_ms = self.message_ids.window_ms;
-        let ids = self.message_ids.iter();
+        let newest: Vec<_> = self
+            .message_ids
+            .iter()
+            .rev()
+            .take(SAVED_MESSAGE_IDS_MAX)
+            .collect();
         let oldest = now.minus_millis(self.message_ids.window_ms.into());
-        let surplus = ids.len().saturating_sub(SAVED_MESSAGE_IDS_MAX);
-        for (id, remembered) in ids
-            .skip(surplus)
+        for (id, remembered) in newest
+            .iter()
+            .rev()
             .filter(|(_, remembered)| remembered.appended_at >= oldest)
         {
             saved.message_ids.remember(*id, *remembered);
         }
-        let is_empty = saved.message_ids.iter().len() == 0 && saved.owners.iter().next().is_none();
+        let is_empty = saved.message_ids.len() == 0 && saved.owners.iter().next().is_none();
         if is_empty { Vec::new() } else { saved.encode() }
     }
 

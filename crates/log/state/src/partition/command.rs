@@ -3,7 +3,7 @@
 use flotilla_batch::RecordBatch;
 use flotilla_types::{FencingToken, JobName, LeaderEpoch, Offset, SourcePosition, Timestamp};
 
-use super::{ArchiveCommand, FirstSequence, IdentifiedRecord, RestoredAppend};
+use super::{ArchiveCommand, FirstSequence, IdentifiedRecord, IdleLimits, RestoredAppend};
 use crate::transaction::{Marker, TransactionNumber};
 
 /// A command of the leader that every replica applies.
@@ -46,6 +46,24 @@ pub enum PartitionCommand {
     RestoredAppend(RestoredAppend),
     /// Nodes read it from format level 2 on.
     Archive(ArchiveCommand),
+    /// Forgets old message IDs and idle producers. From the first such command on, the partition
+    /// [has table rows](super::PartitionState::has_table_rows). Nodes read it from format level 4 on.
+    ForgetIdle(IdleLimits),
+}
+
+impl PartitionCommand {
+    /// The batch of an append.
+    pub const fn batch(&self) -> Option<&RecordBatch> {
+        match self {
+            Self::Append(Append { batch })
+            | Self::ResumedAppend(Append { batch })
+            | Self::IdentifiedAppend(IdentifiedAppend { batch, .. })
+            | Self::PositionedAppend(PositionedAppend { batch, .. })
+            | Self::TransactionalAppend(TransactionalAppend { batch, .. })
+            | Self::RestoredAppend(RestoredAppend { batch, .. }) => Some(batch),
+            _ => None,
+        }
+    }
 }
 
 /// A transactional batch that already contains its base offset and leader epoch.

@@ -21,7 +21,7 @@
 //!                                           0, then the stamped record batch
 //!                                   end transaction: CBOR {0: number, 1: producer, 2: epoch, 3: commits}
 //!                                   restored append: end of the batch before it u64, then the record batch
-//!                                   archive: CBOR
+//!                                   archive, forget idle: CBOR
 //!                                   begin compaction: CBOR {0: clean to}
 //!                                   forget message id: CBOR {0: offset}
 //!                                   rewrite: run, first offset and end offset u64, number of
@@ -62,6 +62,7 @@ const KIND_TRANSACTIONAL_APPEND: u8 = 12;
 const KIND_END_TRANSACTION: u8 = 13;
 const KIND_RESTORED_APPEND: u8 = 14;
 const KIND_ARCHIVE: u8 = 15;
+const KIND_FORGET_IDLE: u8 = 16;
 const ENVELOPE_BYTES: usize = 10;
 /// Window and count of an identified append.
 const IDS_HEAD_BYTES: usize = 8;
@@ -139,6 +140,7 @@ impl PartitionCommand {
             }
             Self::RestoredAppend(append) => encode_restored(append, timestamp),
             Self::Archive(command) => encode_cbor(KIND_ARCHIVE, command, timestamp),
+            Self::ForgetIdle(limits) => encode_cbor(KIND_FORGET_IDLE, limits, timestamp),
             Self::Rewrite(rewrite) => encode_rewrite(rewrite, timestamp),
             Self::CloseSegment => envelope(KIND_CLOSE_SEGMENT, timestamp, 0).freeze(),
             Self::SetClockBack => envelope(KIND_SET_CLOCK_BACK, timestamp, 0).freeze(),
@@ -229,6 +231,7 @@ impl PartitionCommand {
             KIND_END_TRANSACTION => Self::EndTransaction(transactional::read_marker(&body)?),
             KIND_RESTORED_APPEND => Self::RestoredAppend(RestoredAppend::read(body)?),
             KIND_ARCHIVE => Self::Archive(wire::decode_body(WHAT, &body)?),
+            KIND_FORGET_IDLE => Self::ForgetIdle(wire::decode_body(WHAT, &body)?),
             KIND_REWRITE => Self::Rewrite(read_rewrite(body)?),
             KIND_CLOSE_SEGMENT if body.is_empty() => Self::CloseSegment,
             KIND_SET_CLOCK_BACK if body.is_empty() => Self::SetClockBack,

@@ -241,6 +241,7 @@ impl PartitionState {
             let mut checkpoints = self.checkpoints.iter_mut();
             if let Some(begin) = checkpoints.find(|one| one.index == done.run.begun_at) {
                 begin.bytes = done.run.bytes;
+                self.changed_checkpoints.mark(begin.index.get());
             }
             // When all records are deleted, the log can be purged up to here.
             self.add_checkpoint(index, changes);

@@ -3,15 +3,24 @@
 //! The image of a checkpoint contains the state as of that entry, including the log start offset. A replica that
 //! installs it applies the later entries, including changes of the log start offset, and reaches the same state as
 //! the other replicas.
+//!
+//! | With table rows | Producers | Checkpoints | Message IDs |
+//! |---|---|---|---|
+//! | head of the saved state | none | none | none |
+//! | image of a checkpoint | all | the last one | those on which `apply` depends |
+//! | Raft snapshot | all | the last one | also the earlier ones that the sender still remembers |
+//!
+//! Earlier checkpoints are purged by the time that an image becomes the snapshot. Without table rows, each image has everything.
 
 use flotilla_types::limits::PRODUCER_BATCHES_IN_FLIGHT_MAX;
 use flotilla_types::{
     Defect, FencingToken, JobName, LogIndex, MessageId, Offset, ProducerEpoch, ProducerId,
     Sequence, SourcePosition, Timestamp,
 };
-use minicbor::bytes::ByteVec;
+use minicbor::bytes::{ByteSlice, ByteVec};
 use minicbor::{Decode, Encode};
 
+use super::changed_rows::ChangedRows;
 use super::compaction::{CompactedLog, Compaction, CompactionRun};
 use super::message_ids::{MessageIds, Remembered};
 use super::owners::{Owner, OwnerTable};
@@ -19,7 +28,7 @@ use super::producers::{KnownProducer, ProducerTable, RememberedBatch};
 use super::state::OpenInterval;
 use super::transactions::Transactions;
 use super::transactions::image::TransactionsImage;
-use super::{Checkpoint, PartitionState};
+use super::{Checkpoint, PartitionState, packed_ids};
 use crate::{DecodeError, wire};
 
 const FORMAT: u8 = 1;
@@ -29,7 +38,7 @@ const WHAT: &str = "partition image";
 const OFFSET_MAX: u64 = i64::MAX as u64;
 
 #[derive(Encode, Decode)]
-struct StateImage {
+struct StateImage<'a> {
     #[n(0)]
     now_ms: i64,
     #[n(1)]
@@ -67,6 +76,21 @@ struct StateImage {
     offloaded_end: Option<u64>,
     #[n(16)]
     restored_end: Option<u64>,
+    /// Present if the partition has table rows, which needs format level 4.
+    #[b(17)]
+    tables: Option<TablesImage<'a>>,
+}
+
+#[derive(Encode, Decode)]
+struct TablesImage<'a> {
+    /// The number of table entries that are in rows instead of this image.
+    #[n(0)]
+    entries_in_rows: usize,
+    #[n(1)]
+    producers_complete_since_ms: Option<i64>,
+    /// Replaces `message_ids`.
+    #[b(2)]
+    packed_ids: &'a ByteSlice,
 }
 
 #[derive(Encode, Decode)]
@@ -112,7 +136,7 @@ struct OwnerImage {
 }
 
 #[derive(Encode, Decode)]
-struct ProducerImage {
+pub(super) struct ProducerImage {
     #[n(0)]
     id: u64,
     #[n(1)]
@@ -135,7 +159,7 @@ struct BatchImage {
 }
 
 #[derive(Encode, Decode)]
-struct CheckpointImage {
+pub(super) struct CheckpointImage {
     #[n(0)]
     index: u64,
     #[n(1)]
@@ -161,17 +185,91 @@ struct OpenIntervalImage {
 impl PartitionState {
     /// Equal states have equal encodings.
     pub fn encode(&self) -> Vec<u8> {
+        self.encode_with(self.checkpoints.iter(), self.message_ids.iter())
+    }
+
+    /// The image with which a replica can apply the later entries.
+    pub fn encode_checkpoint(&self) -> Vec<u8> {
+        if !self.has_table_rows {
+            return self.encode();
+        }
+        let ids = self
+            .message_ids
+            .within(self.rechecked_start()..self.next_offset);
+        self.encode_with(self.checkpoints.back().into_iter(), ids)
+    }
+
+    /// The image of this checkpoint with the message IDs that it has left out, if the `current` state still has them.
+    pub fn encode_snapshot(&self, current: &Self) -> Vec<u8> {
+        let start = self.rechecked_start();
+        let mut own = self.message_ids.within(start..self.next_offset).peekable();
+        let latest = own
+            .peek()
+            .map_or(self.now, |(_, record)| record.appended_at);
+        let earlier = current
+            .message_ids
+            .within(Offset::ZERO..start)
+            .map(|(id, mut record)| {
+                // With its corrected time, the ID would expire before the receiver reaches the entry that sets the clock back.
+                if current.now < self.now {
+                    record.appended_at = latest;
+                }
+                (id, record)
+            });
+        self.encode_with(self.checkpoints.iter(), earlier.chain(own))
+    }
+
+    /// Everything that is not in table rows.
+    pub(super) fn encode_head(&self) -> Vec<u8> {
         let image = StateImage {
+            transactions: Some(self.transactions.image_without_markers()),
+            tables: Some(self.tables_image(self.table_entries(), &[])),
+            ..self.image_without_tables()
+        };
+        wire::encode(FORMAT, &image)
+    }
+
+    fn encode_with<'a>(
+        &self,
+        checkpoints: impl Iterator<Item = &'a Checkpoint>,
+        ids: impl Iterator<Item = (MessageId, Remembered)>,
+    ) -> Vec<u8> {
+        let (message_ids, packed) = if self.has_table_rows {
+            (Vec::new(), Some(packed_ids::encode(ids)))
+        } else {
+            (message_ids_image(ids), None)
+        };
+        let producers = self
+            .producers
+            .iter()
+            .map(|(id, producer, last_append)| producer_image(id, producer, last_append));
+        let image = StateImage {
+            producers: producers.collect(),
+            checkpoints: checkpoints.map(checkpoint_image).collect(),
+            message_ids,
+            transactions: self.transactions.image(),
+            tables: packed.as_ref().map(|packed| self.tables_image(0, packed)),
+            ..self.image_without_tables()
+        };
+        wire::encode(FORMAT, &image)
+    }
+
+    fn tables_image<'a>(&self, entries_in_rows: usize, packed_ids: &'a [u8]) -> TablesImage<'a> {
+        TablesImage {
+            entries_in_rows,
+            producers_complete_since_ms: self.producers.complete_since.map(Timestamp::as_millis),
+            packed_ids: packed_ids.into(),
+        }
+    }
+
+    fn image_without_tables(&self) -> StateImage<'static> {
+        StateImage {
             now_ms: self.now.as_millis(),
             next_offset: self.next_offset.get(),
             log_start: self.log_start.get(),
             max_timestamp_ms: self.max_timestamp.map(Timestamp::as_millis),
-            producers: self
-                .producers
-                .iter()
-                .map(|(id, producer, last_append)| producer_image(id, producer, last_append))
-                .collect(),
-            checkpoints: self.checkpoints.iter().map(checkpoint_image).collect(),
+            producers: Vec::new(),
+            checkpoints: Vec::new(),
             open: self.open.map(|open| OpenIntervalImage {
                 bytes: open.bytes,
                 appended_at_ms: open.appended_at.as_millis(),
@@ -184,7 +282,7 @@ impl PartitionState {
                 .map(|(job, owner)| owner_image(job, owner))
                 .collect(),
             owner_floors: self.owners.floors().map(FencingToken::get).collect(),
-            message_ids: message_ids_image(&self.message_ids),
+            message_ids: Vec::new(),
             message_id_window_ms: self.message_ids.window_ms,
             compacted: self.compaction.done.map(|done| run_image(&done.run)),
             compacted_at_ms: self
@@ -192,15 +290,23 @@ impl PartitionState {
                 .done
                 .map(|done| done.finished_at.as_millis()),
             compaction_run: self.compaction.current.as_ref().map(run_image),
-            transactions: self.transactions.image(),
+            transactions: None,
             offloaded_end: Some(self.offloaded_end.get()).filter(|end| *end > 0),
             restored_end: Some(self.restored_end.get()).filter(|end| *end > 0),
-        };
-        wire::encode(FORMAT, &image)
+            tables: None,
+        }
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let image: StateImage = wire::decode(WHAT, FORMAT, bytes)?;
+        let (state, entries_in_rows) = Self::decode_head(bytes)?;
+        ensure(entries_in_rows == 0, "its table rows are missing")?;
+        Ok(state)
+    }
+
+    /// Also returns the number of table entries that are in rows.
+    pub(super) fn decode_head(bytes: &[u8]) -> Result<(Self, usize), DecodeError> {
+        let image: StateImage<'_> = wire::decode(WHAT, FORMAT, bytes)?;
+        let tables = image.tables.as_ref();
         ensure(image.next_offset <= OFFSET_MAX, "an offset is out of range")?;
         ensure(
             image.log_start <= image.next_offset,
@@ -211,7 +317,12 @@ impl PartitionState {
         for producer in image.producers.iter().filter(|_| !forgets_producers) {
             restore_producer(producer, image.next_offset, &mut producers)?;
         }
+        producers.complete_since = tables
+            .and_then(|tables| tables.producers_complete_since_ms)
+            .map(Timestamp::from_millis);
         let state = Self {
+            has_table_rows: tables.is_some(),
+            changed_checkpoints: ChangedRows::default(),
             now: Timestamp::from_millis(image.now_ms),
             next_offset: Offset::new(image.next_offset),
             log_start: Offset::new(image.log_start),
@@ -261,7 +372,7 @@ impl PartitionState {
             last_end.is_none_or(|end| end <= state.next_offset),
             "a checkpoint exceeds the log end offset",
         )?;
-        Ok(state)
+        Ok((state, tables.map_or(0, |tables| tables.entries_in_rows)))
     }
 }
 
@@ -269,7 +380,7 @@ fn ensure(holds: bool, contradiction: &'static str) -> Result<(), DecodeError> {
     wire::ensure(WHAT, holds, contradiction)
 }
 
-fn producer_image(
+pub(super) fn producer_image(
     id: ProducerId,
     producer: &KnownProducer,
     last_append: Timestamp,
@@ -287,7 +398,7 @@ fn producer_image(
     }
 }
 
-fn restore_producer(
+pub(super) fn restore_producer(
     image: &ProducerImage,
     next_offset: u64,
     table: &mut ProducerTable,
@@ -323,7 +434,7 @@ fn restore_producer(
     )
 }
 
-fn checkpoint_image(checkpoint: &Checkpoint) -> CheckpointImage {
+pub(super) fn checkpoint_image(checkpoint: &Checkpoint) -> CheckpointImage {
     CheckpointImage {
         index: checkpoint.index.get(),
         end_offset: checkpoint.end_offset.get(),
@@ -332,7 +443,7 @@ fn checkpoint_image(checkpoint: &Checkpoint) -> CheckpointImage {
     }
 }
 
-fn restore_checkpoint(image: &CheckpointImage) -> Checkpoint {
+pub(super) fn restore_checkpoint(image: &CheckpointImage) -> Checkpoint {
     Checkpoint {
         index: LogIndex::new(image.index),
         end_offset: Offset::new(image.end_offset),
@@ -413,9 +524,8 @@ fn restore_owners(owners: &[OwnerImage], floors: &[u64]) -> Result<OwnerTable, D
 
 const MESSAGE_ID_BYTES: usize = 32;
 
-fn message_ids_image(ids: &MessageIds) -> Vec<u8> {
-    let ids = ids.iter();
-    let mut image = Vec::with_capacity(ids.len() * MESSAGE_ID_BYTES);
+fn message_ids_image(ids: impl Iterator<Item = (MessageId, Remembered)>) -> Vec<u8> {
+    let mut image = Vec::new();
     for (id, remembered) in ids {
         image.extend_from_slice(&id.to_bytes());
         image.extend_from_slice(&remembered.offset.get().to_be_bytes());
@@ -424,7 +534,7 @@ fn message_ids_image(ids: &MessageIds) -> Vec<u8> {
     image
 }
 
-fn restore_message_ids(image: &StateImage) -> Result<MessageIds, DecodeError> {
+fn restore_message_ids(image: &StateImage<'_>) -> Result<MessageIds, DecodeError> {
     let mut ids = MessageIds::default();
     ids.window_ms = image.message_id_window_ms;
     let (rows, rest) = image.message_ids.as_chunks::<MESSAGE_ID_BYTES>();
@@ -449,6 +559,9 @@ fn restore_message_ids(image: &StateImage) -> Result<MessageIds, DecodeError> {
             appended_at: Timestamp::from_millis(appended_at),
         };
         ids.remember(MessageId::from_bytes(id), remembered);
+    }
+    if let Some(tables) = &image.tables {
+        packed_ids::decode(tables.packed_ids, Offset::new(image.next_offset), &mut ids)?;
     }
     Ok(ids)
 }

@@ -6,9 +6,9 @@ use proptest::prelude::*;
 use super::message_ids::{MessageIds, Remembered};
 use super::test_batches::{Replica, appended, identified, millis, small_batch};
 use super::{
-    IdAdmission, KnownRecord, Outcome, PartitionCommand, PartitionState, PendingBatches, Rejection,
+    IdAdmission, IdleLimits, KnownRecord, Outcome, PartitionCommand, PartitionState,
+    PendingBatches, Rejection,
 };
-use crate::limits::PARTITION_MESSAGE_IDS_MAX;
 
 const WINDOW_MS: u32 = 1_000;
 
@@ -144,12 +144,29 @@ fn partition_enforces_message_id_limit() {
         ids.remember(id, remembered);
     };
     remember(&mut ids, 0, 0);
-    for number in 1..PARTITION_MESSAGE_IDS_MAX as u128 {
+    for number in 1..500_000 {
         remember(&mut ids, number, 5);
     }
-    assert!(!ids.has_room(1, millis(0)));
-    assert!(ids.has_room(1, millis(1)), "one has expired");
-    assert!(!ids.has_room(2, millis(1)));
+    assert!(ids.memory_bytes() < 33 * ids.len());
+    for number in (0..500_000_u128).step_by(4_369) {
+        assert!(
+            ids.find(MessageId::from_bytes(number.to_be_bytes()), millis(0))
+                .is_some()
+        );
+    }
+    let mut state = PartitionState {
+        message_ids: ids,
+        ..PartitionState::new()
+    };
+    assert!(!state.has_room_for_ids(1, millis(0)));
+    assert!(state.has_room_for_ids(1, millis(1)), "one has expired");
+    assert!(!state.has_room_for_ids(2, millis(1)));
+    state.forget_idle(IdleLimits {
+        message_id_ms: WINDOW_MS,
+        producer_ms: 0,
+    });
+    assert!(state.has_room_for_ids(7_500_000, millis(0)));
+    assert!(!state.has_room_for_ids(7_500_001, millis(0)));
 }
 
 proptest! {

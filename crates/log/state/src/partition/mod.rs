@@ -10,26 +10,31 @@
 //!
 //! The log of a partition is divided into intervals that end at *checkpoints*. Checkpoints are chosen from the
 //! contents of the log, so that all replicas choose the same ones. Retention moves the log start offset with a
-//! replicated command. The log is purged only up to a checkpoint at or below the log start offset, or at the beginning of
-//! a compaction. The image of the state at a checkpoint is the Raft snapshot. It is small: a follower receives every
+//! replicated command. The log is purged only below the log start offset, or up to the beginning of
+//! a compaction. The image of the state at that entry is the Raft snapshot. It is small: a follower receives every
 //! retained record afterwards by ordinary replication.
 //!
 //! This module does not store records, does not depend on their location, and never reads a clock.
 
 mod admission;
 mod archive;
+mod changed_rows;
 mod checkpoint;
 mod command;
 mod command_body;
 mod compaction;
+mod deduplication;
+mod id_page;
 mod image;
 mod invariants;
 mod message_ids;
 mod outcome;
 mod owners;
+mod packed_ids;
 mod producers;
 mod retention;
 mod state;
+mod table_rows;
 mod transactions;
 
 #[cfg(test)]
@@ -51,6 +56,8 @@ mod retention_test;
 #[cfg(test)]
 mod state_test;
 #[cfg(test)]
+mod table_rows_test;
+#[cfg(test)]
 mod test_batches;
 
 pub use admission::{Admission, FirstBatchRule, IdAdmission, PendingBatches, TransactionAdmission};
@@ -65,9 +72,11 @@ pub use command_body::{
     encode_resumed_append, encode_transactional_append, rewritten_batches,
 };
 pub use compaction::{Cleanable, CompactedLog, CompactionRun};
+pub use deduplication::{IdleLimits, TableSize};
 pub use message_ids::{IdentifiedRecord, KnownRecord};
 pub use outcome::{Applied, Change, Outcome, Rejection};
 pub use producers::{FirstSequence, ProducerSummary};
 pub use retention::RetentionStep;
 pub use state::PartitionState;
+pub use table_rows::{SavedState, TableRow};
 pub use transactions::{AbortedTransaction, OpenTransaction};

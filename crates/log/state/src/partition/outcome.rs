@@ -50,6 +50,7 @@ pub enum Outcome {
     Rewritten,
     /// The record has no message ID any more. It may have had none.
     MessageIdForgotten,
+    IdleForgotten,
     /// The transaction is not open. It may have ended before, or have had no records here.
     TransactionEnded,
     /// The command was not valid in the current state. Nothing has changed.
@@ -103,8 +104,11 @@ pub enum Rejection {
     /// batch. Clients never receive this error.
     #[error("the message ID of a record in the batch is already stored")]
     MessageIdKnown,
-    #[error("the partition already stores the maximum number of message IDs; try again later")]
+    #[error("the partition has no room for further message IDs")]
     MessageIdsFull,
+    /// `apply` never returns this.
+    #[error("the leader of the partition has no memory for further producers")]
+    ProducersFull,
     #[error("the log start offset cannot exceed the high watermark {next_offset}")]
     TrimBeyondEnd { next_offset: Offset },
     #[error("the partition has no records to compact")]
@@ -139,7 +143,7 @@ impl Rejection {
             Self::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequence,
             Self::ProducerFenced { .. } | Self::OwnerFenced { .. } => ErrorCode::ProducerFenced,
             Self::MessageIdKnown => ErrorCode::LeaderNotAvailable,
-            Self::MessageIdsFull | Self::OwnersFull => ErrorCode::Overloaded,
+            Self::MessageIdsFull | Self::ProducersFull | Self::OwnersFull => ErrorCode::Overloaded,
             Self::UnknownProducer { .. } | Self::ProducerForgotten { .. } => {
                 ErrorCode::UnknownProducer
             }

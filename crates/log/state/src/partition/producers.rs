@@ -18,6 +18,7 @@ use flotilla_batch::BatchProducer;
 use flotilla_types::limits::PRODUCER_BATCHES_IN_FLIGHT_MAX;
 use flotilla_types::{Defect, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
+use super::changed_rows::ChangedRows;
 use super::transactions::Transactions;
 use super::{OpenTransaction, Rejection};
 use crate::limits::{PARTITION_OWNERS_MAX, PARTITION_PRODUCERS_MAX, PRODUCER_EXPIRY_MS};
@@ -172,6 +173,9 @@ pub(super) struct ProducerTable {
     /// The producers in the order of their last append. Offsets increase with replicated time, and unlike times
     /// they are unique.
     by_silence: BTreeSet<(Offset, ProducerId)>,
+    /// Producers that were idle since before this time may have been removed before their expiry.
+    pub(super) complete_since: Option<Timestamp>,
+    pub(super) changed: ChangedRows,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -183,6 +187,28 @@ struct Row {
 impl ProducerTable {
     pub(super) fn get(&self, id: ProducerId) -> Option<&KnownProducer> {
         self.producers.get(&id).map(|row| &row.producer)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.producers.len()
+    }
+
+    /// A producer with the replicated time of its last append.
+    pub(super) fn row(&self, id: ProducerId) -> Option<(&KnownProducer, Timestamp)> {
+        self.producers
+            .get(&id)
+            .map(|row| (&row.producer, row.last_append))
+    }
+
+    /// The last append of the producer that is removed next.
+    pub(super) fn oldest_append(&self) -> Option<Timestamp> {
+        let (_, id) = self.by_silence.first()?;
+        self.producers.get(id).map(|row| row.last_append)
+    }
+
+    pub(super) fn mark_all_changed(&mut self) {
+        self.changed
+            .mark_all(self.producers.keys().map(|id| id.get()));
     }
 
     /// Every producer with the replicated time of its last append, by id.
@@ -226,13 +252,14 @@ impl ProducerTable {
 
     /// Whether every producer that has appended at `time` or later is still stored, unless it was fenced.
     pub(super) fn is_complete_since(&self, time: Timestamp, now: Timestamp) -> bool {
+        if Some(time) < self.complete_since {
+            return false;
+        }
         // A table that was full shrinks only by expiry, or by the producers of fenced owners.
         if self.producers.len() + PARTITION_OWNERS_MAX < PARTITION_PRODUCERS_MAX {
             return time >= now.minus_millis(PRODUCER_EXPIRY_MS);
         }
-        let oldest = self.by_silence.first();
-        let oldest = oldest.and_then(|(_, id)| self.producers.get(id));
-        oldest.is_some_and(|row| row.last_append < time)
+        self.oldest_append().is_some_and(|oldest| oldest < time)
     }
 
     /// Restores an element of `iter`. Returns false if the producer already exists.
@@ -268,10 +295,13 @@ impl ProducerTable {
             last_append: now,
         });
         self.by_silence.insert((batch.base_offset, id));
+        self.changed.mark(id.get());
     }
 
     /// No append is later than `now`.
     pub(super) fn set_clock(&mut self, now: Timestamp) {
+        self.mark_all_changed();
+        self.complete_since = self.complete_since.min(Some(now));
         for row in self.producers.values_mut() {
             row.last_append = now.min(row.last_append);
         }
@@ -280,13 +310,33 @@ impl ProducerTable {
     /// Removes a producer that can no longer append.
     pub(super) fn forget(&mut self, id: ProducerId) {
         if let Some(row) = self.producers.remove(&id) {
+            self.changed.mark(id.get());
             self.by_silence.remove(&(row.producer.last.base_offset, id));
         }
     }
 
     /// Removes producers that were inactive for too long or exceed the maximum number.
     pub(super) fn forget_silent(&mut self, now: Timestamp, transactions: &Transactions) {
-        let expired_before = now.minus_millis(PRODUCER_EXPIRY_MS);
+        self.forget_before(now.minus_millis(PRODUCER_EXPIRY_MS), now, transactions);
+    }
+
+    /// Removes the producers without an append since `oldest`, even if they have not expired.
+    pub(super) fn forget_idle(
+        &mut self,
+        oldest: Timestamp,
+        now: Timestamp,
+        transactions: &Transactions,
+    ) {
+        self.complete_since = self.complete_since.max(Some(oldest));
+        self.forget_before(oldest, now, transactions);
+    }
+
+    fn forget_before(
+        &mut self,
+        expired_before: Timestamp,
+        now: Timestamp,
+        transactions: &Transactions,
+    ) {
         let mut next = self.by_silence.first().copied();
         while let Some(key @ (_, id)) = next {
             let too_many = self.producers.len() > PARTITION_PRODUCERS_MAX;
@@ -297,6 +347,7 @@ impl ProducerTable {
             if !too_many && !expired {
                 break;
             }
+            self.changed.mark(id.get());
             if transactions.open_of(id).is_none() {
                 self.by_silence.remove(&key);
                 self.producers.remove(&id);

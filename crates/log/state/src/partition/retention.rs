@@ -1,9 +1,9 @@
 //! Determines which records can be deleted. The leader calls this and proposes the result as a command. Replicas
 //! never delete records on their own.
 //!
-//! Retention deletes whole intervals from the start of the log, because only a checkpoint can be a purge point. A
-//! partition may therefore keep up to one interval more than its configuration requires. Records past their age are
-//! not served: readers check when each batch was appended.
+//! These steps delete whole intervals from the start of the log, so a partition may exceed its size by up to one interval.
+//! Within an interval, only the log knows the age of each batch: readers skip the expired ones, and the leader deletes them
+//! from time to time.
 //!
 //! In a compacted part of the log, there are no checkpoints, so all of it counts as one interval.
 //!
@@ -54,6 +54,16 @@ impl PartitionState {
             Some(done) => checkpoint.index <= done.run.begun_at,
             None => checkpoint.end_offset <= self.local_start(),
         }
+    }
+
+    /// Whether deleted records lie after the purge point, because their interval also has later ones. The compacted part of a log does not count.
+    pub fn has_partly_deleted_interval(&self) -> bool {
+        let purgeable = self
+            .checkpoints
+            .front()
+            .filter(|first| self.is_purgeable(first));
+        self.compacted().is_none()
+            && self.log_start > purgeable.map_or(Offset::ZERO, |first| first.end_offset)
     }
 
     /// Bytes of the record batches on the disks that count for retention.

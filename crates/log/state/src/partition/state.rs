@@ -8,6 +8,7 @@ use flotilla_types::{
     invariant,
 };
 
+use super::changed_rows::ChangedRows;
 use super::compaction::Compaction;
 use super::invariants::{Offsets, assert_step};
 use super::message_ids::{MessageIds, Remembered};
@@ -17,8 +18,8 @@ use super::producers::{
 };
 use super::transactions::{MarkerPlace, Transactions};
 use super::{
-    Applied, Change, Checkpoint, IdentifiedAppend, IdentifiedRecord, OpenTransaction, Outcome,
-    PartitionCommand, ProducerSummary, Rejection,
+    Applied, Change, Checkpoint, IdentifiedAppend, OpenTransaction, Outcome, PartitionCommand,
+    ProducerSummary, Rejection,
 };
 use crate::limits::{
     CHECKPOINT_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_BYTES, OFFSET_INDEX_INTERVAL_ENTRIES,
@@ -49,6 +50,9 @@ pub struct PartitionState {
     /// The interval after the last checkpoint. `None` if it is empty.
     pub(super) open: Option<OpenInterval>,
     pub(super) compaction: Compaction,
+    /// See [`Self::has_table_rows`].
+    pub(super) has_table_rows: bool,
+    pub(super) changed_checkpoints: ChangedRows,
 }
 
 /// The interval that has no checkpoint yet. It contains at least one batch.
@@ -85,6 +89,8 @@ impl PartitionState {
             checkpoints: VecDeque::new(),
             open: None,
             compaction: Compaction::default(),
+            has_table_rows: false,
+            changed_checkpoints: ChangedRows::default(),
         }
     }
 
@@ -150,6 +156,10 @@ impl PartitionState {
                 self.begin_compaction(index, *clean_to, &mut changes)
             }
             PartitionCommand::Rewrite(rewrite) => self.rewrite(index, rewrite, &mut changes),
+            PartitionCommand::ForgetIdle(limits) => {
+                self.forget_idle(*limits);
+                Outcome::IdleForgotten
+            }
             PartitionCommand::ForgetMessageId { offset } => {
                 self.message_ids.forget(*offset);
                 Outcome::MessageIdForgotten
@@ -326,13 +336,8 @@ impl PartitionState {
     ) -> Outcome {
         let oldest = self.now.minus_millis(append.window_ms.into());
         let records = &append.records;
-        let is_known =
-            |record: &IdentifiedRecord| self.message_ids.find(record.id, oldest).is_some();
-        if records.iter().any(is_known) {
-            return Outcome::Rejected(Rejection::MessageIdKnown);
-        }
-        if !self.message_ids.has_room(records.len(), oldest) {
-            return Outcome::Rejected(Rejection::MessageIdsFull);
+        if let Err(rejection) = self.recheck_ids(records, oldest) {
+            return Outcome::Rejected(rejection);
         }
         let outcome = self.append(index, &append.batch, PLAIN, changes);
         if let Outcome::Appended { base_offset, .. } = outcome {
@@ -425,6 +430,7 @@ impl PartitionState {
                 .unwrap_or(self.now),
         };
         self.checkpoints.push_back(checkpoint);
+        self.changed_checkpoints.mark(index.get());
         self.forget_purged_checkpoints();
         changes.push(Change::Boundary(checkpoint));
     }
@@ -433,6 +439,12 @@ impl PartitionState {
     /// those of successive batches do not fall.
     fn set_clock(&mut self, now: Timestamp) {
         self.now = now;
+        let ahead = self
+            .checkpoints
+            .iter()
+            .filter(|checkpoint| checkpoint.appended_at > now);
+        self.changed_checkpoints
+            .mark_all(ahead.map(|checkpoint| checkpoint.index.get()));
         let closed = self.checkpoints.iter_mut();
         let closed = closed.map(|checkpoint| &mut checkpoint.appended_at);
         let open = self.open.iter_mut().map(|open| &mut open.appended_at);
@@ -468,7 +480,9 @@ impl PartitionState {
         let below = self
             .checkpoints
             .partition_point(|checkpoint| self.is_purgeable(checkpoint));
-        self.checkpoints.drain(..below.saturating_sub(1));
+        let purged = self.checkpoints.drain(..below.saturating_sub(1));
+        self.changed_checkpoints
+            .mark_all(purged.map(|checkpoint| checkpoint.index.get()));
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::v1::IsolationLevel;
-use flotilla_protocol::{ApiError, Rpc, WireMessage};
+use flotilla_protocol::{ApiError, ErrorReason, Rpc, WireMessage};
 use flotilla_types::ErrorCode;
 use futures::future::{BoxFuture, TryFutureExt};
 use tokio::time::{self, Instant};
@@ -24,6 +24,9 @@ use crate::channels::{ChannelFactory, Channels, is_closed_early, more_telling, r
 use crate::metadata::Metadata;
 use crate::node_channel::Caller;
 use crate::{ClientConfig, ClientError, NodeChannel, deadline};
+
+/// Room for message ids may return only after hours, so the caller should learn of the refusal soon.
+const FULL_MESSAGE_IDS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// State that producers, consumers and admin handles share.
 #[derive(Debug)]
@@ -151,6 +154,10 @@ impl Core {
         let limit = match error.code {
             ErrorCode::DiskFull => self.full_disk_timeout,
             _ if error.exceeded_quota().is_some() => self.full_disk_timeout,
+            _ if error.reason() == Some(ErrorReason::ProducersFull) => self.full_disk_timeout,
+            _ if error.reason() == Some(ErrorReason::MessageIdsFull) => {
+                Some(FULL_MESSAGE_IDS_TIMEOUT)
+            }
             _ => error.missing_majority().and(self.no_majority_timeout),
         };
         limit.map_or(timeout, |limit| limit.min(timeout))

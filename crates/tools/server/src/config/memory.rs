@@ -21,6 +21,7 @@ pub(crate) struct MemoryConfig {
     pub(super) block_cache_bytes: u64,
     pub(super) journal_index_bytes: u64,
     pub(super) compaction_bytes: u64,
+    pub(super) deduplication_bytes: u64,
     pub(super) produce_bytes: u64,
     pub(super) http_bodies_bytes: u64,
     /// Settings that can take the node beyond its limit.
@@ -75,6 +76,10 @@ impl MemoryConfig {
             block_cache_bytes: size(&settings::STORAGE_BLOCK_CACHE_BYTES, share(64, 16)),
             journal_index_bytes: size(&settings::STORAGE_JOURNAL_INDEX_BYTES_MAX, share(64, 32)),
             compaction_bytes: size(&settings::BROKER_COMPACTION_MEMORY_BYTES, share(32, 128)),
+            deduplication_bytes: size(
+                &settings::BROKER_DEDUPLICATION_MEMORY_BYTES,
+                share(4, 1 << 20),
+            ),
             produce_bytes: size(
                 &settings::BROKER_PRODUCE_BYTES_IN_FLIGHT_MAX,
                 share(16, 256).max(message_bytes),

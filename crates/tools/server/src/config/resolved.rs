@@ -172,7 +172,7 @@ impl ServerConfig {
             stop: StopConfig::resolve(checked),
             storage: storage(checked, &memory)?,
             archive: ArchiveSettings::resolve(checked)?,
-            raft: raft(checked)?,
+            raft: raft(checked, &memory)?,
             broker: BrokerLimits::resolve(checked, &memory),
             connections: ConnectionLimits::resolve(checked, &memory),
             auth: written_auth.resolve(&tls)?,
@@ -382,7 +382,7 @@ fn storage(checked: &Checked, memory: &MemoryConfig) -> Result<StorageConfig, Co
     Ok(config)
 }
 
-fn raft(checked: &Checked) -> Result<RaftConfig, ConfigError> {
+fn raft(checked: &Checked, memory: &MemoryConfig) -> Result<RaftConfig, ConfigError> {
     let in_order = [
         &settings::RAFT_HEARTBEAT_MS,
         &settings::RAFT_ELECTION_MIN_MS,
@@ -410,6 +410,7 @@ fn raft(checked: &Checked) -> Result<RaftConfig, ConfigError> {
         save_interval_ms: checked.get(&settings::RAFT_SAVE_INTERVAL_MS),
         image_entries: checked.get(&settings::RAFT_IMAGE_ENTRIES),
         quiesce_after_ms: checked.get(&settings::RAFT_QUIESCE_AFTER_MS),
+        deduplication_memory_bytes: to_usize(memory.deduplication_bytes),
         stay_active_ms: RaftConfig::default().stay_active_ms,
         catch_up_bytes_per_second: checked.get(&settings::RAFT_CATCH_UP_BYTES_PER_SECOND),
     })

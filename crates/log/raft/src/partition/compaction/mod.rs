@@ -33,7 +33,10 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum pause after an entry.
 const THROTTLE_DELAY_MAX: Duration = Duration::from_millis(100);
 
-/// Why a compaction has not ended.
+/// Time after a run from which records that have since been deleted or have expired cause the next one.
+const DELETED_WAIT_MS: u64 = 24 * 60 * 60 * 1_000;
+
+/// Why a compaction, or a deletion of expired records, has not ended.
 #[derive(Debug, thiserror::Error)]
 pub enum CompactionError {
     /// Another replica leads, or the log accepts no entries.
@@ -62,8 +65,16 @@ pub struct CompactionPlan {
 impl Partition {
     /// Whether the partition should be compacted.
     pub fn needs_compaction(&self, now: Timestamp, config: &TopicConfig) -> bool {
-        self.cell
+        if self
+            .cell
             .with_state(|state| state.needs_compaction(now, config))
+        {
+            return true;
+        }
+        let is_old = |done: CompactedLog| done.finished_at <= now.minus_millis(DELETED_WAIT_MS);
+        config.cleanup_policy.compacts()
+            && self.compacted().is_some_and(is_old)
+            && self.cell.has_deleted_compacted_records()
     }
 
     /// How much of the partition the next compaction may remove.

@@ -32,7 +32,7 @@ struct OpenImage {
 }
 
 #[derive(Encode, Decode)]
-struct EndedImage {
+pub(in crate::partition) struct EndedImage {
     #[n(0)]
     producer: u64,
     #[n(1)]
@@ -49,6 +49,17 @@ impl Transactions {
         if self.is_empty() {
             return None;
         }
+        let ended = self
+            .ended
+            .keys()
+            .filter_map(|producer| self.marker_image(*producer));
+        Some(TransactionsImage {
+            ended: ended.collect(),
+            ..self.image_without_markers()
+        })
+    }
+
+    pub(in crate::partition) fn image_without_markers(&self) -> TransactionsImage {
         let open = self.open.iter().map(|(producer, open)| OpenImage {
             producer: producer.get(),
             number: open.number.get(),
@@ -56,15 +67,18 @@ impl Transactions {
             first_offset: open.first_offset.get(),
             opened_at_ms: open.opened_at.as_millis(),
         });
-        let ended = self.ended.iter().map(|(producer, ended)| EndedImage {
+        TransactionsImage {
+            open: open.collect(),
+            ended: Vec::new(),
+        }
+    }
+
+    pub(in crate::partition) fn marker_image(&self, producer: ProducerId) -> Option<EndedImage> {
+        self.ended.get(&producer).map(|ended| EndedImage {
             producer: producer.get(),
             number: ended.number.get(),
             epoch: ended.epoch.get(),
             at_ms: ended.at.as_millis(),
-        });
-        Some(TransactionsImage {
-            open: open.collect(),
-            ended: ended.collect(),
         })
     }
 
@@ -90,16 +104,23 @@ impl Transactions {
             wire::ensure(WHAT, is_new, "an open transaction occurs twice")?;
         }
         for one in &image.ended {
-            let producer = ProducerId::new(one.producer);
-            let ended = Ended {
-                number: TransactionNumber::new(one.number),
-                epoch: ProducerEpoch::new(one.epoch),
-                at: Timestamp::from_millis(one.at_ms),
-            };
-            restored.by_age.insert((ended.at, producer));
-            let is_new = restored.ended.insert(producer, ended).is_none();
-            wire::ensure(WHAT, is_new, "a producer occurs twice")?;
+            restored.restore_marker(one)?;
         }
         Ok(restored)
+    }
+
+    pub(in crate::partition) fn restore_marker(
+        &mut self,
+        one: &EndedImage,
+    ) -> Result<(), DecodeError> {
+        let producer = ProducerId::new(one.producer);
+        let ended = Ended {
+            number: TransactionNumber::new(one.number),
+            epoch: ProducerEpoch::new(one.epoch),
+            at: Timestamp::from_millis(one.at_ms),
+        };
+        self.by_age.insert((ended.at, producer));
+        let is_new = self.ended.insert(producer, ended).is_none();
+        wire::ensure(WHAT, is_new, "a producer occurs twice")
     }
 }

@@ -24,6 +24,7 @@ use flotilla_batch::BatchProducer;
 use flotilla_types::{Defect, LogIndex, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::Rejection;
+use super::changed_rows::ChangedRows;
 use crate::limits::{PARTITION_PRODUCERS_MAX, PARTITION_TRANSACTIONS_MAX, PRODUCER_EXPIRY_MS};
 use crate::transaction::{Marker, TransactionNumber, Verdict};
 
@@ -58,6 +59,8 @@ pub(super) struct Transactions {
     ended: BTreeMap<ProducerId, Ended>,
     /// The producers of `ended`, oldest marker first.
     by_age: BTreeSet<(Timestamp, ProducerId)>,
+    /// The producers whose last marker has changed.
+    pub(super) changed: ChangedRows,
 }
 
 /// The last marker of a producer.
@@ -175,6 +178,30 @@ impl Transactions {
         }
         let ages = self.ended.iter().map(|(id, ended)| (ended.at, *id));
         self.by_age = ages.collect();
+        self.mark_all_changed();
+    }
+
+    pub(super) fn mark_all_changed(&mut self) {
+        self.changed.mark_all(self.ended.keys().map(|id| id.get()));
+    }
+
+    /// The time of the oldest marker, unless it is the only one.
+    pub(super) fn oldest_forgettable(&self) -> Option<Timestamp> {
+        let (at, _) = self.by_age.first()?;
+        (self.by_age.len() > 1).then_some(*at)
+    }
+
+    pub(super) fn forget_markers_before(&mut self, oldest: Timestamp) {
+        while self.oldest_forgettable().is_some_and(|at| at < oldest) {
+            self.forget_oldest_marker();
+        }
+    }
+
+    fn forget_oldest_marker(&mut self) {
+        if let Some((_, id)) = self.by_age.pop_first() {
+            self.ended.remove(&id);
+            self.changed.mark(id.get());
+        }
     }
 
     /// A marker is forgotten like a producer. A batch that arrives even later opens a transaction that the leader aborts.
@@ -190,13 +217,13 @@ impl Transactions {
             ended.epoch = ended.epoch.max(before.epoch);
         }
         let expired_before = now.minus_millis(PRODUCER_EXPIRY_MS);
-        while let Some(&(at, id)) = self.by_age.first()
+        while let Some(&(at, _)) = self.by_age.first()
             && (at < expired_before || self.by_age.len() >= PARTITION_PRODUCERS_MAX)
         {
-            self.by_age.pop_first();
-            self.ended.remove(&id);
+            self.forget_oldest_marker();
         }
         self.ended.insert(marker.producer, ended);
         self.by_age.insert((now, marker.producer));
+        self.changed.mark(marker.producer.get());
     }
 }
