@@ -275,7 +275,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Deleted records still occupy much space on node {{ $labels.instance }}'
-          description: 'They share files with live records. Run `flotilla doctor`.'
+          description: 'Their files are not rewritten fast enough. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#disk-space'
+      - alert: FlotillaErasureOverdue
+        expr: flotilla_node_conditions{kind="erasure-overdue"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Deleted records stay too long in the files of node {{ $labels.instance }}'
+          description: 'Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#disk-space'
       - alert: FlotillaDataUnreadable
         expr: flotilla_node_conditions{kind="data-unreadable"} > 0

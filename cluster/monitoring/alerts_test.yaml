@@ -251,6 +251,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaDeadSpace"}', value: 1}]
+  - name: ErasureOverdue
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="erasure-overdue"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaErasureOverdue"}', value: 1}]
   - name: DeduplicationNearlyFull
     interval: 1m
     input_series:

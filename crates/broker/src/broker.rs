@@ -22,7 +22,8 @@ use crate::api::cluster::{NodeReporter, confirmed_metadata_leader};
 use crate::api::{Api, services, transactions};
 use crate::controllers::{
     audit_writer, clocks, compaction, coordinators, format_level, joining, kafka_address,
-    leader_balance, metadata_members, moves, open_transactions, reconcile, retention, upkeep, zone,
+    leader_balance, metadata_members, moves, open_transactions, reconcile, retention,
+    storage_layout, upkeep, zone,
 };
 use crate::core::audit::AuditLog;
 use crate::core::config::BrokerConfig;
@@ -84,6 +85,7 @@ impl Broker {
         node.spawn_loop(zone::run(node.clone()));
         node.spawn_loop(metadata_members::run(node.clone()));
         node.spawn_loop(format_level::run(node.clone()));
+        node.spawn_loop(storage_layout::run(node.clone()));
         node.spawn_loop(kafka_address::run(node.clone()));
         node.spawn_loop(coordinators::run(node.clone(), api.sessions.clone()));
         node.spawn_loop(transactions::maintain(api.transactions.clone()));

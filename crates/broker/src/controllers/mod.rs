@@ -20,5 +20,6 @@ pub(crate) mod open_transactions;
 pub(crate) mod quotas;
 pub(crate) mod reconcile;
 pub(crate) mod retention;
+pub(crate) mod storage_layout;
 pub(crate) mod upkeep;
 pub(crate) mod zone;

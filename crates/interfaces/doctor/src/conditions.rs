@@ -89,7 +89,13 @@ const KINDS: &[Kind] = &[
     Kind {
         code: "dead-space",
         severity: Severity::Warning,
-        advice: "a shared file stays until all its records are gone; if the disk fills, enlarge it or replace the node: see \"Disk space\" in the runbooks",
+        advice: "the node rewrites these files by itself; if the amount does not fall, see its log and \"Disk space\" in the runbooks",
+        command: "",
+    },
+    Kind {
+        code: "erasure-overdue",
+        severity: Severity::Warning,
+        advice: "erasure needs free disk space, undamaged replicas and time: see the log of the node and \"Disk space\" in the runbooks",
         command: "",
     },
     Kind {

@@ -32,8 +32,11 @@ pub struct StorageConfig {
     /// KiB to 1 GiB. Larger segments are faster to read. Retention frees space one segment at a time.
     pub segment_bytes_target: u64,
     /// Minimum size of a run, in bytes, that becomes a separate segment when the journal exceeds its limit. Default
-    /// 1 MiB. Smaller runs are written to a file that many partitions share.
+    /// 1 MiB. From format level 4 on, all such runs share files, and those below an eighth of this size are merged.
     pub segment_bytes_min: u64,
+    /// Running time within which purged and removed entries have left all files. Default 1 day, 10 seconds to 1 year.
+    /// A shorter time causes more rewriting.
+    pub erase_within: Duration,
     /// Free disk space, in bytes, below which requests of producers are refused. Default 256 MiB, or an eighth of
     /// the volume if that is less. Votes, replication in progress and retention may use this space.
     pub disk_reserve_bytes: u64,
@@ -95,6 +98,7 @@ impl StorageConfig {
             tail_cache_bytes: 64 * MIB,
             segment_bytes_target: 32 * MIB,
             segment_bytes_min: MIB,
+            erase_within: DAY,
             disk_reserve_bytes: 256 * MIB,
             scrub_bytes_per_second: 4 * MIB,
             scrub_interval: 7 * DAY,
@@ -102,6 +106,16 @@ impl StorageConfig {
             memtables_bytes: 48 * MIB,
             open_files_max: 512,
         }
+    }
+
+    /// The size at which a shared segment takes no further run. It is 128 MiB by default.
+    pub(crate) fn shared_segment_bytes(&self) -> u64 {
+        (4 * self.segment_bytes_target).min(self.journal_bytes_max / 8)
+    }
+
+    /// Smaller runs are merged with their neighbours in the log. It is 128 KiB by default.
+    pub(crate) fn tiny_run_bytes(&self) -> u64 {
+        (self.segment_bytes_min / 8).min(self.shared_segment_bytes() / 32)
     }
 
     /// Checks each setting against its range and against the settings that it depends on.
@@ -133,6 +147,12 @@ impl StorageConfig {
         }
         let seconds = self.scrub_interval.as_secs();
         within("scrub_interval", seconds, 60, 365 * DAY.as_secs())?;
+        within(
+            "erase_within",
+            self.erase_within.as_secs(),
+            10,
+            365 * DAY.as_secs(),
+        )?;
         within("block_cache_bytes", self.block_cache_bytes, MIB, u64::MAX)?;
         within(
             "open_files_max",

@@ -2,12 +2,13 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flotilla_types::{LogIndex, RaftGroupId};
 use parking_lot::Mutex;
 
+use crate::catalog::Catalog;
 use crate::clock::MonotonicClock;
 use crate::config::StorageConfig;
 use crate::entry::Completion;
@@ -24,6 +25,7 @@ use crate::identity::Identity;
 use crate::journal::Journal;
 use crate::life::Life;
 use crate::recent_reads::RecentReads;
+use crate::retention::RunClass;
 use crate::rows::{RowQueue, RowWork};
 use crate::sealed::SealedLog;
 use crate::sealer_queue::{SealerQueue, SealerTask};
@@ -35,6 +37,11 @@ pub(crate) struct Engine {
     pub(crate) journal: Journal,
     pub(crate) tables: Arc<dyn Tables>,
     pub(crate) groups: Mutex<Groups>,
+    pub(crate) catalog: Mutex<Catalog>,
+    /// The class of the runs of each group whose retention is known.
+    pub(crate) classes: Mutex<HashMap<RaftGroupId, RunClass>>,
+    /// No release that lacks shared segments needs to open this directory any more.
+    pub(crate) may_share_segments: AtomicBool,
     pub(crate) identity: Mutex<Option<Identity>>,
     /// A random number for this start.
     pub(crate) random: u32,
@@ -49,9 +56,12 @@ pub(crate) struct Engine {
     pub(crate) scrub: ScrubMeter,
     /// As the sealer has last measured it.
     pub(crate) dead_space: Mutex<DeadSpace>,
+    /// By how much the erasure of deleted entries is late.
+    pub(crate) erasure_delay: Mutex<Duration>,
     pub(crate) sealing_failures: SealingFailures,
     /// Bytes written to segments and leftovers since the start.
     pub(crate) sealed_bytes_written: AtomicU64,
+    pub(crate) rewritten_bytes: AtomicU64,
 }
 
 /// The groups on this node, and the groups that were permanently removed.
@@ -71,6 +81,18 @@ impl Groups {
 impl Engine {
     pub(crate) fn sealed_log(&self, id: RaftGroupId) -> Option<Arc<SealedLog>> {
         self.groups.lock().present.get(&id).map(Arc::clone)
+    }
+
+    pub(crate) fn sealed_logs(&self) -> Vec<Arc<SealedLog>> {
+        let mut logs: Vec<_> = self
+            .groups
+            .lock()
+            .present
+            .values()
+            .map(Arc::clone)
+            .collect();
+        logs.sort_unstable_by_key(|log| log.group);
+        logs
     }
 
     /// Every group with stored state. The journal stores the vote and the purge point of a group as long as the
@@ -110,10 +132,10 @@ impl Engine {
         let sealer_queue = Arc::clone(&self.sealer_queue);
         self.journal.after_sync(Box::new(move |synced| {
             if synced.is_ok() {
-                for (log, (life, applied)) in applied {
-                    log.set_sealable(life, applied);
-                    sealer_queue.ask(task, log.group);
+                for (log, (life, index)) in &applied {
+                    log.set_sealable(*life, *index);
                 }
+                sealer_queue.ask_all(task, applied.iter().map(|(log, _)| log.group));
             }
         }));
         true
@@ -222,22 +244,32 @@ impl Engine {
             disk_free_bytes: self.space.free_bytes(),
             journal_bytes_written: self.journal.bytes_written(),
             sealed_bytes_written: self.sealed_bytes_written.load(Ordering::Relaxed),
+            rewritten_bytes: self.rewritten_bytes.load(Ordering::Relaxed),
             group_count: self.group_ids().len() as u64,
             damaged_group_count: self.damage.groups().len() as u64,
             damage_found_count: self.damage.found_count(),
             ..Usage::default()
         };
-        let logs: Vec<_> = self
-            .groups
-            .lock()
-            .present
-            .values()
-            .map(Arc::clone)
-            .collect();
-        for log in logs {
+        for log in self.sealed_logs() {
             log.add_to(&mut usage);
         }
+        self.catalog.lock().add_to(&mut usage);
         usage
+    }
+
+    /// The class for a run of this size.
+    pub(crate) fn class_of(&self, group: RaftGroupId, bytes: u64) -> RunClass {
+        let class = self.classes.lock().get(&group).copied().unwrap_or_default();
+        if bytes < self.config.tiny_run_bytes() {
+            class.for_tiny_runs()
+        } else {
+            class
+        }
+    }
+
+    pub(crate) fn count_rewritten(&self, bytes: u64) {
+        self.count_sealed(bytes);
+        self.rewritten_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub(crate) fn count_sealed(&self, bytes: u64) {

@@ -12,10 +12,9 @@ use crate::entry::EntryKind;
 use crate::error::StorageError;
 use crate::life::Life;
 use crate::located::{LENT_BYTES_MIN, Located};
-use crate::read::{self, Amount, OpenSegment};
+use crate::read::{self, Amount};
 use crate::sealed::SealedLog;
 use crate::tables::keys::EntryKey;
-use crate::tables::segment_reader;
 
 /// How far ahead of a replay the disk reads. Each read requests only as much as it has consumed, so a write of the journal
 /// waits behind at most this much for each reader.
@@ -43,7 +42,6 @@ pub(crate) fn lend(
     let mut lender = Lender {
         engine,
         sealed,
-        segment: OpenSegment::default(),
         file: None,
     };
     let mut entries = Vec::new();
@@ -82,9 +80,12 @@ fn prefetch(engine: &Engine, sealed: &SealedLog, read: Range<LogIndex>) {
     let mut end = ahead_of(read.end);
     while start < end {
         if start < piece.bytes
-            && let Some(file) = read::open_file(engine, sealed.group, &piece)
+            && let Some(segment) = read::open_segment(engine, sealed.group, &piece)
         {
-            segment_reader::prefetch(&file, start..end.min(piece.bytes));
+            segment.prefetch(
+                EntryKey::new(sealed.group, piece.first),
+                start..end.min(piece.bytes),
+            );
         }
         start = start.saturating_sub(piece.bytes);
         end = end.saturating_sub(piece.bytes);
@@ -129,7 +130,6 @@ impl LentEntry {
 struct Lender<'a> {
     engine: &'a Arc<Engine>,
     sealed: &'a Arc<SealedLog>,
-    segment: OpenSegment,
     /// The file of the last entry that was lent.
     file: Option<Arc<LentFile>>,
 }
@@ -159,11 +159,11 @@ impl Lender<'_> {
         })
     }
 
-    fn locate(&mut self, index: LogIndex) -> Option<Located> {
+    fn locate(&self, index: LogIndex) -> Option<Located> {
         let group = self.sealed.group;
         match self.sealed.piece_at(index) {
             Some(piece) => {
-                let segment = self.segment.of(self.engine, group, &piece)?;
+                let segment = read::open_segment(self.engine, group, &piece)?;
                 segment.locate(EntryKey::new(group, index))
             }
             // A journal file that was lent is deleted instead of reused, and a full disk may not give its space back.

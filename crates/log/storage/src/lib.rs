@@ -6,8 +6,8 @@
 //!        journal ── sync ── completions ── row writer ──┐
 //!            │  one file sequence for all groups        │
 //!          sealer: committed, applied, durable runs     │
-//!            ├─────────────► segments  (one sorted file per run)      RocksDB
-//!            └─────────────► leftovers (small runs, shared files) ────┘
+//!            │                                          ▼
+//!            └──► segments: sorted files of runs ──► RocksDB
 //! ```
 //!
 //! Everything durable of every Raft group is written to one journal and acknowledged after its sync. The sealer
@@ -18,6 +18,7 @@
 //! threads that the crate starts.
 
 mod buffers;
+mod catalog;
 mod clock;
 mod config;
 mod denied;
@@ -34,8 +35,10 @@ mod lend;
 mod life;
 mod located;
 mod open;
+mod pieces;
 mod read;
 mod recent_reads;
+mod retention;
 mod rows;
 mod scrub;
 mod sealed;
@@ -66,6 +69,7 @@ pub use health::write_pressure::{PressureListener, WritePressure};
 pub use identity::Identity;
 pub use lend::LentEntry;
 pub use located::LENT_BYTES_MIN;
+pub use retention::Retention;
 pub use seams::{Seams, TablesFactory, Threads, Worker};
 pub use storage::Storage;
 pub use tables::KeyValue;

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use flotilla_types::{ErrorChain, LogIndex};
 use parking_lot::Mutex;
@@ -22,15 +22,14 @@ use crate::health::sealing_failures::SealingFailures;
 use crate::health::space::Space;
 use crate::health::write_pressure::PressureGauge;
 use crate::journal::{Journal, JournalConfig, Recovered, RecoveredGroup, Writer};
+use crate::pieces::Piece;
 use crate::recent_reads::RecentReads;
 use crate::rows::{RowQueue, RowWork};
-use crate::sealed::{Piece, SealedLog};
+use crate::sealed::SealedLog;
 use crate::sealer_queue::SealerQueue;
 use crate::seams::Seams;
-use crate::stored::{Stored, damaged, drop_leftovers};
-use crate::tables::{
-    Change, Durability, EntryFamily, OpenTablesError, RowFamily, Tables, TablesError, keys, values,
-};
+use crate::stored::{Stored, damaged, drop_leftovers, select_pieces, write_version};
+use crate::tables::{EntryFamily, OpenTablesError, RowFamily, Tables, TablesError, keys, values};
 
 /// A log without a purge point begins at index 0 or 1.
 const LOG_START_MAX: LogIndex = LogIndex::new(1);
@@ -103,7 +102,8 @@ fn open_directory(
     synced.map_err(|error| FileError::new("sync", &journal_dir, error))?;
     if is_fresh {
         // Written last: it means that both parts of the directory exist.
-        write_version(tables.as_ref()).map_err(|error| failed(&dir, error))?;
+        write_version(tables.as_ref(), values::FORMAT_VERSION)
+            .map_err(|error| failed(&dir, error))?;
     }
     let free = free_bytes(&dir, seams)?;
     let pressure = Arc::new(PressureGauge::new(&config, Arc::clone(&seams.clock)));
@@ -115,6 +115,10 @@ fn open_directory(
         free,
     );
     let engine = assemble(config, space, seams, journal, tables);
+    let has_shared_segments = version == Some(values::SHARED_FORMAT_VERSION);
+    engine
+        .may_share_segments
+        .store(has_shared_segments, Ordering::Relaxed);
     engine.identity.lock().clone_from(&stored.identity);
     reconcile(&engine, stored, &recovered).map_err(|error| failed(&dir, error))?;
     Ok((engine, writer))
@@ -142,6 +146,9 @@ fn assemble(
         journal,
         tables,
         groups: Mutex::new(Groups::default()),
+        catalog: Mutex::default(),
+        classes: Mutex::default(),
+        may_share_segments: AtomicBool::new(false),
         identity: Mutex::new(None),
         random: (seams.journal_salt ^ (seams.journal_salt >> 32)) as u32,
         rows: Arc::new(RowQueue::default()),
@@ -152,8 +159,10 @@ fn assemble(
         damage: Damage::default(),
         scrub: ScrubMeter::default(),
         dead_space: Mutex::default(),
+        erasure_delay: Mutex::default(),
         sealing_failures: SealingFailures::default(),
         sealed_bytes_written: AtomicU64::new(0),
+        rewritten_bytes: AtomicU64::new(0),
     });
     let pressure = Arc::clone(&engine.pressure);
     pressure.observe_journal(engine.journal.bytes());
@@ -206,22 +215,16 @@ fn check_version(dir: &Path, tables: &dyn Tables) -> Result<Option<u32>, OpenErr
             directory: dir.to_path_buf(),
             found: version,
         }),
-        Ok(version) if version > values::FORMAT_VERSION => Err(OpenError::NewerVersion {
+        Ok(version) if version > values::SHARED_FORMAT_VERSION => Err(OpenError::NewerVersion {
             directory: dir.to_path_buf(),
             detail: format!(
                 "format {version}; this release supports formats up to {}",
-                values::FORMAT_VERSION
+                values::SHARED_FORMAT_VERSION
             ),
         }),
         Ok(version) => Ok(Some(version)),
         Err(error) => Err(failed(dir, damaged(error))),
     }
-}
-
-fn write_version(tables: &dyn Tables) -> Result<(), TablesError> {
-    let value = values::encode_format_version(values::FORMAT_VERSION);
-    let change = Change::Put(RowFamily::System, keys::format_version(), value);
-    tables.write(&[change], Durability::Synced)
 }
 
 /// Combines the contents of the tables and of the journal, and schedules operations that a crash interrupted.
@@ -240,17 +243,24 @@ fn reconcile(engine: &Engine, stored: Stored, recovered: &Recovered) -> Result<(
             groups.open(*id).set_removed();
         } else {
             let tables = engine.tables.as_ref();
-            let mut pieces = stored.take_pieces(tables, *id, known.life)?;
-            let purged = known.last_purged.map(|purged| purged.index);
-            let kept = pieces.split_off(pieces.partition_point(|piece| Some(piece.last) <= purged));
-            for piece in &pieces {
+            let pieces = stored.take_pieces(tables, *id, known.life)?;
+            let start = known
+                .last_purged
+                .map_or(LogIndex::new(0), |purged| purged.index.next());
+            let (kept, unneeded) = select_pieces(pieces, start);
+            for piece in unneeded.iter().filter(|piece| piece.first < start) {
                 match piece.family {
                     EntryFamily::Segments => tables.drop_segments(*id, piece.last)?,
                     EntryFamily::Leftovers => {
                         let obsolete = stored.obsolete.entry(*id).or_default();
                         obsolete.extend(drop_leftovers(*id, piece));
                     }
+                    EntryFamily::Shared(_) => {}
                 }
+            }
+            kept.iter().for_each(|piece| stored.catalog.retain(piece));
+            if let Some(piece) = kept.first().filter(|piece| piece.first < start) {
+                stored.catalog.note_purged_prefix(piece);
             }
             join(engine, &groups.open(*id), kept, known);
         }
@@ -269,13 +279,15 @@ fn reconcile(engine: &Engine, stored: Stored, recovered: &Recovered) -> Result<(
         );
     }
     // Every existing group is in the journal. Any other group with pieces has lost its part of the journal.
-    for id in std::mem::take(&mut stored.pieces).into_keys() {
+    for (id, pieces) in std::mem::take(&mut stored.pieces) {
         if !groups.removed.contains(&id) {
             let log = groups.open(id);
             log.recovered(stored.life(id));
-            miss(engine, &log, LogIndex::new(0));
+            pieces.iter().for_each(|piece| stored.catalog.retain(piece));
+            miss(engine, &log, LogIndex::new(0), pieces);
         }
     }
+    *engine.catalog.lock() = stored.catalog;
     Ok(())
 }
 
@@ -288,10 +300,10 @@ fn join(engine: &Engine, log: &SealedLog, pieces: Vec<Piece>, known: &RecoveredG
         log.set_purged(life, purged);
     }
     if let Some(missing) = first_missing(known, &pieces) {
-        return miss(engine, log, missing);
+        return miss(engine, log, missing, pieces);
     }
     for piece in pieces {
-        log.add(life, piece);
+        log.put(life, piece);
     }
     if let Some(last) = log.last_sealed() {
         engine.journal.release_sealed(log.group, life, last);
@@ -299,8 +311,8 @@ fn join(engine: &Engine, log: &SealedLog, pieces: Vec<Piece>, known: &RecoveredG
 }
 
 /// Closes a group until it is reset.
-fn miss(engine: &Engine, log: &SealedLog, index: LogIndex) {
-    log.set_missing(index);
+fn miss(engine: &Engine, log: &SealedLog, index: LogIndex, remaining: Vec<Piece>) {
+    log.set_missing(index, remaining);
     let group = log.group;
     engine.note_damage(
         log,

@@ -1,10 +1,9 @@
 //! Reads entries from segments, from leftovers or from the journal.
 //!
 //! The sealer first adds a piece to the list of the group, and then releases the entries from the journal. A purge
-//! first becomes visible, and then deletes files. Therefore an entry that is not found is searched again before it
+//! or a rewrite first becomes visible, and then deletes files. Therefore an entry that is not found is searched again before it
 //! counts as missing. If the group is reset during a read, the read starts again.
 
-use std::fs::File;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
@@ -15,11 +14,12 @@ use crate::engine::Engine;
 use crate::entry::LogEntry;
 use crate::error::StorageError;
 use crate::life::Life;
-use crate::sealed::{Piece, SealedLog};
+use crate::pieces::Piece;
+use crate::sealed::SealedLog;
 use crate::tables::keys::EntryKey;
 use crate::tables::segment_reader::SegmentReader;
 use crate::tables::values::StoredEntry;
-use crate::tables::{EntryFamily, EntryScan, TablesError};
+use crate::tables::{EntryScan, TablesError};
 
 /// Maximum number of attempts if entries move during a read. Each move is a whole segment. If this many attempts
 /// fail, the cause is not a race: an entry is missing.
@@ -36,30 +36,15 @@ pub(crate) enum Amount {
     AtLeast(usize),
 }
 
-/// The segment that a reader has used last.
-#[derive(Default)]
-pub(crate) struct OpenSegment(Option<(Piece, Option<SegmentReader>)>);
-
-impl OpenSegment {
-    /// `None` if this piece can be read only through the tables.
-    pub(crate) fn of(
-        &mut self,
-        engine: &Engine,
-        group: RaftGroupId,
-        piece: &Piece,
-    ) -> Option<&SegmentReader> {
-        self.0.take_if(|(open, _)| open != piece);
-        let open = || SegmentReader::open(open_file(engine, group, piece)?, piece.bytes);
-        let (_, reader) = self.0.get_or_insert_with(|| (*piece, open()));
-        reader.as_ref()
-    }
-}
-
-pub(crate) fn open_file(engine: &Engine, group: RaftGroupId, piece: &Piece) -> Option<Arc<File>> {
-    match piece.family {
-        EntryFamily::Segments => engine.tables.open_segment(EntryKey::new(group, piece.last)),
-        EntryFamily::Leftovers => None,
-    }
+/// `None` if this piece can be read only through the tables.
+pub(crate) fn open_segment(
+    engine: &Engine,
+    group: RaftGroupId,
+    piece: &Piece,
+) -> Option<Arc<SegmentReader>> {
+    engine
+        .tables
+        .open_segment(piece.family, EntryKey::new(group, piece.last))
 }
 
 pub(crate) fn term_at(
@@ -106,7 +91,6 @@ fn look(
         engine,
         sealed,
         life,
-        segment: OpenSegment::default(),
         next: range.start,
         found: Vec::new(),
         bytes: 0,
@@ -138,7 +122,6 @@ struct Reading<'a> {
     engine: &'a Engine,
     sealed: &'a SealedLog,
     life: Life,
-    segment: OpenSegment,
     next: LogIndex,
     found: Vec<LogEntry>,
     bytes: usize,
@@ -206,8 +189,8 @@ impl Reading<'_> {
             return Ok(());
         };
         if self.may_exceed
-            && let Some(segment) = self.segment.of(self.engine, group, &piece)
-            && let Some(entries) = segment.read(EntryKey::new(group, self.next), rest)
+            && let Some(segment) = open_segment(self.engine, group, &piece)
+            && let Some(entries) = segment.read(EntryKey::new(group, self.next), piece.last, rest)
         {
             self.take_all(entries, end);
             return Ok(());

@@ -18,18 +18,8 @@ use parking_lot::Mutex;
 
 use crate::health::usage::Usage;
 use crate::life::Life;
+use crate::pieces::{Piece, Pieces};
 use crate::tables::EntryFamily;
-
-/// Consecutive entries in one location: a segment file or a leftover run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Piece {
-    pub(crate) first: LogIndex,
-    pub(crate) last: LogIndex,
-    pub(crate) bytes: u64,
-    pub(crate) family: EntryFamily,
-    /// The piece ends a checkpoint interval, so nothing is added to it.
-    pub(crate) closed: bool,
-}
 
 /// The sealed log of one group, shared by its handles and by the sealer.
 #[derive(Debug)]
@@ -46,10 +36,9 @@ struct State {
     /// The tables contain no data of earlier lives than this one. Nothing is sealed until it equals the current
     /// life, because pieces of two lives could not be distinguished.
     swept: Life,
-    /// Bytes of leftovers of earlier lives that are not deleted yet.
-    former_leftover_bytes: u64,
-    /// Without gaps and in order.
-    pieces: VecDeque<Piece>,
+    /// Pieces that cannot be read any more, but keep their space until a reset or the removal is durable.
+    retired: Vec<Piece>,
+    pieces: Pieces,
     applied: Option<LogIndex>,
     /// The last entry that is applied and known to be synced in the journal.
     sealable: Option<LogIndex>,
@@ -62,8 +51,38 @@ struct State {
 }
 
 impl State {
+    fn start(&self) -> LogIndex {
+        self.purged
+            .map_or(LogIndex::new(0), |purged| purged.index.next())
+    }
+
+    fn take_all_pieces(&mut self) -> Vec<Piece> {
+        let mut pieces = self.pieces.remove_all();
+        pieces.append(&mut self.retired);
+        pieces
+    }
+
+    fn run_from(&self, first: LogIndex) -> Option<Run> {
+        let sealable = self.sealable?;
+        if first > sealable || self.removed || self.swept != self.life {
+            return None;
+        }
+        let next_boundary = self
+            .boundaries
+            .iter()
+            .copied()
+            .find(|boundary| *boundary >= first);
+        let boundary = next_boundary.filter(|boundary| *boundary <= sealable);
+        Some(Run {
+            life: self.life,
+            first,
+            last: boundary.unwrap_or(sealable),
+            ends_at_boundary: boundary.is_some(),
+        })
+    }
+
     fn drop_sealed_boundaries(&mut self) {
-        let sealed = self.pieces.back().map(|piece| piece.last);
+        let sealed = self.pieces.last().map(|piece| piece.last);
         while self
             .boundaries
             .front()
@@ -103,16 +122,12 @@ impl SealedLog {
         let mut state = self.state.lock();
         let life = state.life.next();
         let begun = begin(life);
-        let leftovers = state
-            .pieces
-            .iter()
-            .filter(|piece| piece.family == EntryFamily::Leftovers);
-        let leftover_bytes: u64 = leftovers.map(|piece| piece.bytes).sum();
+        let retired = state.take_all_pieces();
         *state = State {
             life,
             begun: state.begun,
             swept: state.swept,
-            former_leftover_bytes: state.former_leftover_bytes + leftover_bytes,
+            retired,
             removed: state.removed,
             ..State::default()
         };
@@ -131,91 +146,92 @@ impl SealedLog {
         (state.begun > state.swept && !state.removed).then_some(state.begun)
     }
 
-    /// Called when no data of an earlier life remains. Returns the bytes of deleted leftovers.
-    pub(crate) fn set_swept(&self, life: Life) -> u64 {
+    /// Called when no data of an earlier life is needed. Returns its pieces.
+    pub(crate) fn set_swept(&self, life: Life) -> Vec<Piece> {
         let mut state = self.state.lock();
         state.swept = life;
-        std::mem::take(&mut state.former_leftover_bytes)
+        std::mem::take(&mut state.retired)
     }
 
-    /// Adds a piece that the sealer has made durable, unless its life has ended.
-    pub(crate) fn add(&self, life: Life, piece: Piece) {
+    /// Adds a durable piece at the end, or in place of the pieces with the same entries. Returns the pieces that are no longer
+    /// needed: the replaced ones, or the new one if its life has ended.
+    pub(crate) fn put(&self, life: Life, piece: Piece) -> Vec<Piece> {
         let mut state = self.state.lock();
         if state.life != life {
-            return;
+            return vec![piece];
         }
-        if let Some(last) = state.pieces.back() {
-            assert_eq!(
-                last.last.next(),
-                piece.first,
-                "sealed pieces leave no gap and never overlap"
-            );
-        }
-        state.pieces.push_back(piece);
+        let end = state.pieces.last().map(|last| last.last.next());
+        assert!(
+            end.is_none_or(|end| piece.first <= end),
+            "sealed pieces leave no gap"
+        );
+        let replaced = state.pieces.put(piece);
+        let start = state.start();
+        assert!(
+            replaced
+                .iter()
+                .all(|old| piece.first <= old.first.max(start) && old.last <= piece.last),
+            "a piece has all needed entries of those that it replaces"
+        );
         state.drop_sealed_boundaries();
+        replaced
     }
 
     /// The piece that contains an entry.
     pub(crate) fn piece_at(&self, index: LogIndex) -> Option<Piece> {
+        self.state.lock().pieces.at(index)
+    }
+
+    /// Whether the copy of an entry in this family may still be read, now or after a crash.
+    pub(crate) fn needs(&self, family: EntryFamily, index: LogIndex) -> bool {
         let state = self.state.lock();
-        let position = state.pieces.partition_point(|piece| piece.last < index);
-        state
+        let is_listed = state
             .pieces
-            .get(position)
-            .copied()
-            .filter(|piece| piece.first <= index)
+            .at(index)
+            .is_some_and(|piece| piece.family == family);
+        (is_listed && index >= state.start()) || !state.retired.is_empty()
+    }
+
+    /// The piece that has both purged and needed entries, if it is in this family.
+    pub(crate) fn partly_purged(&self, family: EntryFamily) -> Option<(Life, Piece)> {
+        let state = self.state.lock();
+        let piece = state.pieces.at(state.start())?;
+        (piece.first < state.start() && piece.family == family).then_some((state.life, piece))
+    }
+
+    /// Calls `look` with the current life and its pieces, under the lock.
+    pub(crate) fn with_pieces<T>(&self, look: impl FnOnce(Life, &Pieces) -> T) -> T {
+        let state = self.state.lock();
+        look(state.life, &state.pieces)
     }
 
     pub(crate) fn last_piece(&self) -> Option<Piece> {
-        self.state.lock().pieces.back().copied()
+        self.state.lock().pieces.last()
     }
 
     pub(crate) fn first_sealed(&self) -> Option<LogIndex> {
-        self.state.lock().pieces.front().map(|piece| piece.first)
+        self.state.lock().pieces.first().map(|piece| piece.first)
     }
 
     pub(crate) fn last_sealed(&self) -> Option<LogIndex> {
-        self.state.lock().pieces.back().map(|piece| piece.last)
+        self.last_piece().map(|piece| piece.last)
     }
 
     pub(crate) fn bytes(&self) -> u64 {
-        self.state
-            .lock()
-            .pieces
-            .iter()
-            .map(|piece| piece.bytes)
-            .sum()
+        self.state.lock().pieces.bytes()
     }
 
-    /// The size of these entries, if all entries of a piece had the same size.
     pub(crate) fn bytes_in(&self, range: Range<LogIndex>) -> u64 {
-        let state = self.state.lock();
-        let pieces = state.pieces.iter().rev();
-        let overlapping = pieces.take_while(|piece| piece.last >= range.start);
-        let shares = overlapping.map(|piece| {
-            let (start, end) = (piece.first.get(), piece.last.next().get());
-            let shared = end
-                .min(range.end.get())
-                .saturating_sub(start.max(range.start.get()));
-            piece.bytes.saturating_mul(shared) / (end - start)
-        });
-        shares.sum()
+        self.state.lock().pieces.bytes_in(range)
     }
 
     pub(crate) fn add_to(&self, usage: &mut Usage) {
-        for piece in &self.state.lock().pieces {
-            match piece.family {
-                EntryFamily::Segments => {
-                    usage.segment_bytes += piece.bytes;
-                    usage.segment_count += 1;
-                }
-                EntryFamily::Leftovers => usage.leftover_bytes += piece.bytes,
-            }
-        }
+        self.state.lock().pieces.add_to(usage);
     }
 
+    #[cfg(test)]
     pub(crate) fn pieces(&self) -> Vec<Piece> {
-        self.state.lock().pieces.iter().copied().collect()
+        self.with_pieces(|_, pieces| pieces.through(LogIndex::new(u64::MAX)).collect())
     }
 
     /// Records the last applied entry of the group, and the ends of checkpoint intervals.
@@ -225,7 +241,7 @@ impl SealedLog {
             return;
         }
         state.applied = state.applied.max(Some(applied));
-        let sealed = state.pieces.back().map(|piece| piece.last);
+        let sealed = state.pieces.last().map(|piece| piece.last);
         for boundary in boundaries
             .iter()
             .copied()
@@ -255,27 +271,22 @@ impl SealedLog {
     /// The next range that may be sealed as one piece, given the first entry in the journal.
     pub(crate) fn next_run(&self, first_in_journal: LogIndex) -> Option<Run> {
         let state = self.state.lock();
-        let sealable = state.sealable?;
-        let first = state
-            .pieces
-            .back()
-            .map_or(first_in_journal, |piece| piece.last.next());
-        let boundary = state
-            .boundaries
-            .iter()
-            .copied()
-            .find(|boundary| *boundary >= first);
-        let (last, ends_at_boundary) = match boundary {
-            Some(boundary) if boundary <= sealable => (boundary, true),
-            _ => (sealable, false),
-        };
-        let reachable = first == first_in_journal && first <= last && !state.removed;
-        (reachable && state.swept == state.life).then_some(Run {
-            life: state.life,
-            first,
-            last,
-            ends_at_boundary,
-        })
+        let last_piece = state.pieces.last();
+        if last_piece.is_some_and(|piece| piece.last.next() != first_in_journal) {
+            return None;
+        }
+        state.run_from(first_in_journal)
+    }
+
+    /// The run that may be sealed together with this one, after it.
+    pub(crate) fn run_after(&self, run: Run) -> Option<Run> {
+        let next = self.state.lock().run_from(run.last.next())?;
+        (next.life == run.life).then_some(next)
+    }
+
+    /// The last entry that may be sealed.
+    pub(crate) fn sealable(&self) -> Option<LogIndex> {
+        self.state.lock().sealable
     }
 
     /// Whether a complete checkpoint interval is not sealed yet.
@@ -300,36 +311,19 @@ impl SealedLog {
         state.purged = state.purged.max(Some(purged));
     }
 
+    /// The first index above the durable purge point.
+    pub(crate) fn start(&self) -> LogIndex {
+        self.state.lock().start()
+    }
+
     /// Removes the pieces that end at or before `last` from the list.
-    pub(crate) fn forget_through(&self, last: LogIndex) {
-        let mut state = self.state.lock();
-        let count = state.pieces.partition_point(|piece| piece.last <= last);
-        state.pieces.drain(..count);
+    pub(crate) fn forget_through(&self, last: LogIndex) -> Vec<Piece> {
+        self.state.lock().pieces.remove_through(last)
     }
 
-    /// Adds leftovers: as a new piece, or by extending the last one.
-    pub(crate) fn put_leftovers(&self, life: Life, piece: Piece) {
-        let grows = self
-            .last_piece()
-            .is_some_and(|last| last.first == piece.first);
-        if grows {
-            self.replace(life, piece);
-        } else {
-            self.add(life, piece);
-        }
-    }
-
-    /// Replaces several pieces by one that covers the same entries, unless their life has ended.
-    pub(crate) fn replace(&self, life: Life, piece: Piece) {
-        let mut state = self.state.lock();
-        if state.life != life {
-            return;
-        }
-        let start = state.pieces.partition_point(|old| old.last < piece.first);
-        let end = state.pieces.partition_point(|old| old.first <= piece.last);
-        state.pieces.drain(start..end);
-        state.pieces.insert(start, piece);
-        state.drop_sealed_boundaries();
+    /// Called when the removal of the group is durable.
+    pub(crate) fn forget_all(&self) -> Vec<Piece> {
+        self.state.lock().take_all_pieces()
     }
 
     pub(crate) fn is_removed(&self) -> bool {
@@ -345,18 +339,36 @@ impl SealedLog {
         self.state.lock().missing
     }
 
-    pub(crate) fn set_missing(&self, index: LogIndex) {
-        self.state.lock().missing = Some(index);
+    pub(crate) fn set_missing(&self, index: LogIndex, remaining: Vec<Piece>) {
+        let mut state = self.state.lock();
+        state.missing = Some(index);
+        state.retired = remaining;
     }
 }
 
-/// Entries that may leave the journal together. Both ends are inclusive.
+/// Entries that become one piece. Both ends are inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Run {
     pub(crate) life: Life,
     pub(crate) first: LogIndex,
     pub(crate) last: LogIndex,
     pub(crate) ends_at_boundary: bool,
+}
+
+impl Run {
+    pub(crate) const fn entry_count(&self) -> u64 {
+        self.last.get() - self.first.get() + 1
+    }
+
+    pub(crate) const fn as_piece(&self, family: EntryFamily, bytes: u64) -> Piece {
+        Piece {
+            first: self.first,
+            last: self.last,
+            bytes,
+            family,
+            closed: self.ends_at_boundary,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -399,9 +411,9 @@ mod tests {
         log.allow(log.life(), index(9), &[index(4), index(8)]);
         log.set_sealable(LIFE, index(9));
         assert_eq!(log.next_run(index(1)).unwrap().last, index(4));
-        log.add(LIFE, piece(1, 4));
+        log.put(LIFE, piece(1, 4));
         assert_eq!(log.next_run(index(5)).unwrap().last, index(8));
-        log.add(LIFE, piece(5, 8));
+        log.put(LIFE, piece(5, 8));
         let open = log.next_run(index(9)).unwrap();
         assert_eq!((open.last, open.ends_at_boundary), (index(9), false));
     }
@@ -409,8 +421,8 @@ mod tests {
     #[test]
     fn entries_are_found_in_the_piece_that_holds_them() {
         let log = log();
-        log.add(LIFE, piece(3, 5));
-        log.add(LIFE, piece(6, 6));
+        log.put(LIFE, piece(3, 5));
+        log.put(LIFE, piece(6, 6));
         assert_eq!(log.piece_at(index(2)), None);
         assert_eq!(log.piece_at(index(4)), Some(piece(3, 5)));
         assert_eq!(log.piece_at(index(6)), Some(piece(6, 6)));
@@ -423,9 +435,9 @@ mod tests {
     fn larger_piece_replaces_the_small_ones() {
         let log = log();
         for (first, last) in [(1, 1), (2, 3), (4, 4), (5, 9)] {
-            log.add(LIFE, piece(first, last));
+            log.put(LIFE, piece(first, last));
         }
-        log.replace(LIFE, piece(2, 4));
+        log.put(LIFE, piece(2, 4));
         assert_eq!(log.pieces(), [piece(1, 1), piece(2, 4), piece(5, 9)]);
     }
 
@@ -434,11 +446,11 @@ mod tests {
         let log = log();
         log.allow(log.life(), index(9), &[]);
         log.set_sealable(LIFE, index(9));
-        log.add(LIFE, piece(1, 4));
+        log.put(LIFE, piece(1, 4));
         let run = log.next_run(index(5)).unwrap();
         assert_eq!(log.begin_life(|life| life), Life::new(1));
-        log.add(run.life, piece(5, 9));
-        log.replace(run.life, piece(1, 9));
+        log.put(run.life, piece(5, 9));
+        log.put(run.life, piece(1, 9));
         log.set_sealable(run.life, index(9));
         log.set_purged(run.life, LogId::new(flotilla_types::Term::new(1), index(3)));
         assert_eq!(
@@ -451,7 +463,7 @@ mod tests {
     #[test]
     fn sealing_waits_until_pieces_from_before_a_reset_are_deleted() {
         let log = log();
-        log.add(LIFE, piece(1, 4));
+        log.put(LIFE, piece(1, 4));
         let life = log.begin_life(|life| life);
         assert_eq!(log.life_to_sweep_for(), None, "it may be undone by a crash");
         log.allow(log.life(), index(3), &[]);

@@ -88,9 +88,16 @@ impl State {
 
 impl SealerQueue {
     pub(crate) fn ask(&self, task: SealerTask, group: RaftGroupId) {
+        self.ask_all(task, [group]);
+    }
+
+    /// The sealer sees all of these groups at once, so that their runs can share a file.
+    pub(crate) fn ask_all(&self, task: SealerTask, groups: impl IntoIterator<Item = RaftGroupId>) {
         let mut state = self.state.lock();
-        if state.queue(task).push(group) && task.is_urgent() {
-            self.changed.notify_all();
+        for group in groups {
+            if state.queue(task).push(group) && task.is_urgent() {
+                self.changed.notify_all();
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! The store of one node: opening, access to groups, health, closing.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_types::{ClusterId, Lineage, NodeId, RaftGroupId};
@@ -18,6 +19,7 @@ use crate::health::usage::Usage;
 use crate::health::write_pressure::{PressureListener, WritePressure};
 use crate::identity::Identity;
 use crate::open;
+use crate::retention::{Retention, RunClass};
 use crate::seams::{Seams, Worker};
 use crate::tables::{Change, Durability, RowFamily, keys, values};
 use crate::workers::Workers;
@@ -124,6 +126,21 @@ impl Storage {
         }
     }
 
+    /// Lets groups share segments from now on, also after a restart. Releases up to 0.3.0 then refuse the directory.
+    pub fn enable_shared_segments(&self) {
+        self.engine
+            .may_share_segments
+            .store(true, Ordering::Relaxed);
+    }
+
+    /// Replaces the hints for all groups. Only groups with a similar retention share a segment.
+    pub fn set_retentions(&self, retentions: impl IntoIterator<Item = (RaftGroupId, Retention)>) {
+        let classes = retentions
+            .into_iter()
+            .map(|(group, retention)| (group, RunClass::of(retention)));
+        *self.engine.classes.lock() = classes.collect();
+    }
+
     /// Starts to write the entries of [`GroupLog::append_deferred`]. Never waits for the disk.
     pub fn start_write(&self) {
         self.engine.journal.start_write();
@@ -189,6 +206,11 @@ impl Storage {
     /// The space that deleted entries still occupy, as of the last measurement. The call is cheap.
     pub fn dead_space(&self) -> DeadSpace {
         *self.engine.dead_space.lock()
+    }
+
+    /// How much longer than [`StorageConfig::erase_within`] deleted entries may have been in files. Normally zero.
+    pub fn erasure_delay(&self) -> Duration {
+        *self.engine.erasure_delay.lock()
     }
 
     /// Whether there is enough space for records of producers.

@@ -1,22 +1,31 @@
 //! The contents of the tables when a directory is opened.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use flotilla_types::RaftGroupId;
+use flotilla_types::{LogIndex, RaftGroupId};
 
+use crate::catalog::{Catalog, SharedSegment};
 use crate::engine::{reset_rows, sweep_pieces};
 use crate::identity::Identity;
 use crate::life::Life;
-use crate::sealed::Piece;
+use crate::pieces::Piece;
+use crate::tables::run_list::RunList;
 use crate::tables::values::{self, LeftoverRun, ValueError};
 use crate::tables::{Change, Durability, EntryFamily, RowFamily, Tables, TablesError, keys};
+
+/// Lists of runs that are in memory at a time.
+const LISTS_PER_READ: usize = 256;
 
 /// The information from the tables before the journal is read.
 pub(crate) struct Stored {
     pub(crate) identity: Option<Identity>,
     pub(crate) removed: Vec<RaftGroupId>,
+    /// No piece in it is retained yet.
+    pub(crate) catalog: Catalog,
+    /// In no order. They may overlap, or be purged.
     pub(crate) pieces: BTreeMap<RaftGroupId, Vec<Piece>>,
     /// The changes that delete leftover runs whose entries are also in a segment.
     pub(crate) obsolete: BTreeMap<RaftGroupId, Vec<Change>>,
@@ -40,6 +49,7 @@ impl Stored {
         let mut stored = Self {
             identity,
             removed,
+            catalog: Catalog::default(),
             pieces: BTreeMap::new(),
             obsolete: BTreeMap::new(),
             rows_lives: lives(tables, keys::all_rows_lives())?,
@@ -47,6 +57,7 @@ impl Stored {
         };
         stored.add_segments(tables)?;
         stored.add_leftovers(tables)?;
+        stored.add_shared_segments(tables)?;
         Ok(stored)
     }
 
@@ -95,10 +106,60 @@ impl Stored {
                 pieces.push(piece);
             }
         }
-        for pieces in self.pieces.values_mut() {
-            pieces.sort_unstable_by_key(|piece| piece.first);
+        Ok(())
+    }
+
+    fn add_shared_segments(&mut self, tables: &dyn Tables) -> Result<(), TablesError> {
+        let mut files: BTreeMap<_, _> = tables.shared_segments()?.into_iter().collect();
+        let mut unread = keys::all_run_lists();
+        loop {
+            let rows = tables.rows(RowFamily::System, unread.clone(), LISTS_PER_READ)?;
+            let Some((last, _)) = rows.last() else { break };
+            unread.start = [last, &[0][..]].concat();
+            for (key, value) in rows {
+                let id = keys::decode_run_list(&key).ok_or_else(misplaced)?;
+                match files.remove(&id) {
+                    Some(bytes) => self.add_shared_segment(
+                        id,
+                        bytes,
+                        RunList::decode(&value).map_err(damaged)?,
+                    ),
+                    // A crash interrupted its creation or its deletion. If it was lost instead, its groups have a gap.
+                    None => self.catalog.insert(id, SharedSegment::default()),
+                }
+            }
+        }
+        for (id, bytes) in files {
+            self.catalog.reserve(id);
+            tracing::error!(
+                segment = id.number(),
+                bytes,
+                "the tables have lost the list of runs of a segment; the file is kept, but not used"
+            );
         }
         Ok(())
+    }
+
+    fn add_shared_segment(&mut self, id: keys::SegmentId, file_bytes: u64, list: RunList) {
+        let segment = SharedSegment {
+            class: list.class,
+            file_bytes,
+            entry_bytes: list.entry_bytes,
+            ..SharedSegment::default()
+        };
+        self.catalog.insert(id, segment);
+        for run in list.runs {
+            if self.pieces_lives.get(&run.group) > Some(&run.life) {
+                continue;
+            }
+            self.pieces.entry(run.group).or_default().push(Piece {
+                first: run.first,
+                last: run.last,
+                bytes: run.bytes,
+                family: EntryFamily::Shared(id),
+                closed: run.closed,
+            });
+        }
     }
 
     /// The last life that is stored in the tables.
@@ -130,6 +191,29 @@ impl Stored {
     }
 }
 
+/// Divides the pieces of a log that begins at `start` into the needed ones, in order, and the others.
+///
+/// An entry that was rewritten has two copies until the older file is deleted. Both are valid. The larger piece is preferred, and
+/// then the newer one.
+pub(crate) fn select_pieces(mut pieces: Vec<Piece>, start: LogIndex) -> (Vec<Piece>, Vec<Piece>) {
+    pieces.sort_unstable_by_key(|piece| {
+        (piece.first.max(start), Reverse((piece.last, piece.family)))
+    });
+    let mut end = start;
+    let is_unneeded = |piece: &mut Piece| {
+        if piece.last < end {
+            return true;
+        }
+        if end > start && matches!(piece.family, EntryFamily::Shared(_)) {
+            piece.first = piece.first.max(end);
+        }
+        end = piece.last.next();
+        false
+    };
+    let unneeded = pieces.extract_if(.., is_unneeded).collect();
+    (pieces, unneeded)
+}
+
 fn lives(
     tables: &dyn Tables,
     keys: Range<Vec<u8>>,
@@ -151,6 +235,12 @@ pub(crate) fn drop_leftovers(id: RaftGroupId, piece: &Piece) -> [Change; 2] {
         Change::DropLeftovers(id, range),
         Change::Delete(RowFamily::System, keys::leftover_run(first)),
     ]
+}
+
+pub(crate) fn write_version(tables: &dyn Tables, version: u32) -> Result<(), TablesError> {
+    let value = values::encode_format_version(version);
+    let change = Change::Put(RowFamily::System, keys::format_version(), value);
+    tables.write(&[change], Durability::Synced)
 }
 
 pub(crate) fn damaged(error: ValueError) -> TablesError {

@@ -21,6 +21,7 @@ mod replacement;
 mod replication;
 mod round_clock;
 mod storage_conditions;
+mod storage_layout;
 mod timer;
 mod timers;
 

@@ -1,4 +1,4 @@
-//! The space that deleted entries still occupy. A file of leftovers stays as long as any entry in it is needed.
+//! The space that deleted entries still occupy. It returns when their files are deleted or rewritten.
 
 use crate::health::usage::Usage;
 
@@ -9,15 +9,16 @@ const EXCESSIVE_BYTES_MIN: u64 = 128 << 20;
 pub struct DeadSpace {
     /// Includes the framing of live leftovers.
     pub dead_bytes: u64,
-    /// The segments, and the leftovers that are still needed.
+    /// The sealed entries that are still needed.
     pub live_bytes: u64,
 }
 
 impl DeadSpace {
     pub(crate) const fn new(usage: &Usage, leftover_file_bytes: u64) -> Self {
         Self {
-            dead_bytes: leftover_file_bytes.saturating_sub(usage.leftover_bytes),
-            live_bytes: usage.segment_bytes + usage.leftover_bytes,
+            dead_bytes: usage.segment_dead_bytes
+                + leftover_file_bytes.saturating_sub(usage.leftover_bytes),
+            live_bytes: usage.segment_bytes - usage.segment_dead_bytes + usage.leftover_bytes,
         }
     }
 

@@ -9,6 +9,10 @@ pub struct Usage {
     pub journal_spare_bytes: u64,
     pub segment_bytes: u64,
     pub segment_count: u64,
+    /// The part of `segment_bytes` that deleted entries occupy.
+    pub segment_dead_bytes: u64,
+    /// Sealed runs, each of which needs some memory.
+    pub run_count: u64,
     /// Entries of runs that were too small for a segment.
     pub leftover_bytes: u64,
     /// Free space on the disk of the data directory.
@@ -18,6 +22,8 @@ pub struct Usage {
     /// Bytes written to segments and leftovers since the start. The sum of this value and `journal_bytes_written`,
     /// divided by the appended bytes, is the write amplification.
     pub sealed_bytes_written: u64,
+    /// The part of `sealed_bytes_written` that was copied from other segments or leftovers.
+    pub rewritten_bytes: u64,
     /// Raft groups with stored state.
     pub group_count: u64,
     /// Raft groups with damaged or missing entries that were not reset since then.
@@ -48,10 +54,12 @@ impl Usage {
         );
         gauge("flotilla_storage_segment_bytes", self.segment_bytes);
         gauge("flotilla_storage_segments", self.segment_count);
+        gauge("flotilla_storage_runs", self.run_count);
         gauge("flotilla_storage_leftover_bytes", self.leftover_bytes);
         gauge("flotilla_storage_disk_free_bytes", self.disk_free_bytes);
         gauge("flotilla_storage_groups", self.group_count);
         gauge("flotilla_storage_damaged_groups", self.damaged_group_count);
+        metrics::counter!("flotilla_storage_rewritten_bytes_total").absolute(self.rewritten_bytes);
         metrics::counter!("flotilla_storage_scrubbed_bytes_total").absolute(self.scrubbed_bytes);
         metrics::counter!("flotilla_storage_scrub_passes_total").absolute(self.scrub_passes);
         metrics::counter!("flotilla_storage_damage_found_total").absolute(self.damage_found_count);

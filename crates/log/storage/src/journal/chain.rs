@@ -118,8 +118,12 @@ impl Chain {
         } else {
             spares.allocate(needed)?
         };
+        self.switch_to(&spare)
+    }
+
+    pub(crate) fn switch_to(&mut self, spare: &Spare) -> Result<(), FileError> {
         let full = self.end.current.take();
-        self.end.current = Some(self.next_file(full, &spare)?);
+        self.end.current = Some(self.next_file(full, spare)?);
         Ok(())
     }
 
@@ -179,7 +183,7 @@ impl Chain {
             bytes,
             path,
             file,
-            is_lent: AtomicBool::new(false),
+            forbids_reuse: AtomicBool::new(false),
         };
         handle.begin(self.end.next_write)?;
         Ok(handle)

@@ -25,8 +25,8 @@ pub(crate) struct JournalFileHandle {
     pub(crate) bytes: u64,
     pub(crate) path: PathBuf,
     pub(crate) file: Arc<dyn DiskFile>,
-    /// A socket may still refer to pages of the file, so it must not be used again.
-    pub(crate) is_lent: AtomicBool,
+    /// A socket may still refer to pages of the file, or its contents must be erased.
+    pub(crate) forbids_reuse: AtomicBool,
 }
 
 /// The frame that a reader expects at a position.

@@ -57,7 +57,7 @@ impl Journal {
         let files = std::mem::take(&mut *released.lock());
         for file in &files {
             let spares = &self.shared.spares;
-            let recycled = if file.is_lent.load(Ordering::Relaxed) {
+            let recycled = if file.forbids_reuse.load(Ordering::Relaxed) {
                 spares.discard(&file.path)
             } else {
                 // The file is full, except for a rest into which no block fitted.
@@ -71,6 +71,21 @@ impl Journal {
             })?;
         }
         Ok(files.len())
+    }
+
+    /// Continues in a file that was never used. All earlier files are deleted when they are released, so nothing remains of their
+    /// entries. No released file may be waiting to be recycled. Waits for the disk.
+    pub(crate) fn rotate(&self, done: Completion) {
+        match self.shared.spares.renew() {
+            Ok(()) => self.submit(Change::Rotate, done),
+            Err(error) => done(Err(error.into())),
+        }
+    }
+
+    /// The sequence numbers of the oldest and of the current file.
+    pub(crate) fn sequences(&self) -> Option<(u32, u32)> {
+        let files = self.shared.files.lock();
+        Some((files.oldest()?.handle.sequence.get(), files.newest()?.get()))
     }
 
     /// Allocates a spare file if there is none. Waits for the disk.

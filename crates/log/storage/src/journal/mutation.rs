@@ -58,6 +58,8 @@ pub(crate) enum Change {
         copy_bytes_max: u64,
         released: Released,
     },
+    /// Begins a new file. No earlier file is reused.
+    Rotate,
     ShutDown,
 }
 

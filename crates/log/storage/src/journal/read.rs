@@ -155,7 +155,7 @@ impl Journal {
         let files = self.shared.files.lock();
         let handle = Arc::clone(files.handle(place.file)?);
         let file = handle.file.share()?;
-        handle.is_lent.store(true, Ordering::Relaxed);
+        handle.forbids_reuse.store(true, Ordering::Relaxed);
         drop(files);
         let expected = planned.frame(group.id, bytes);
         let head = handle.read_frames(place.position, HEAD_BYTES).ok()?;

@@ -219,7 +219,7 @@ fn open_file(
         bytes,
         path: path.to_path_buf(),
         // A client on this machine can still be reading a response of the previous process.
-        is_lent: AtomicBool::new(file.share().is_some()),
+        forbids_reuse: AtomicBool::new(file.share().is_some()),
         file,
     };
     let header = read_header(&handle)?;

@@ -131,6 +131,16 @@ impl Spares {
         Ok(())
     }
 
+    /// Replaces the spare files, which may still contain entries, by a new one.
+    pub(crate) fn renew(&self) -> Result<(), FileError> {
+        let new = self.allocate(self.file_bytes)?;
+        let used = std::mem::replace(&mut self.state.lock().ready, vec![new]);
+        for spare in used {
+            self.remove(&spare.path)?;
+        }
+        self.sync()
+    }
+
     /// Creates a file of any size.
     pub(crate) fn allocate(&self, bytes: u64) -> Result<Spare, FileError> {
         let (unfinished, path) = self.next_names();

@@ -167,7 +167,7 @@ impl Writer {
         while let Some(mutation) = next {
             if matches!(
                 mutation.change,
-                Change::CopyForward { .. } | Change::ShutDown
+                Change::CopyForward { .. } | Change::Rotate | Change::ShutDown
             ) {
                 return Some(mutation);
             }
@@ -280,6 +280,7 @@ impl Writer {
             }
             (State::Failed(error), _) => done.complete(Err(error.clone())),
             (State::Closed, _) => done.complete(Err(StorageError::Closed)),
+            (State::Running, Change::Rotate) => done.complete(self.rotate()),
             (State::Running, Change::ShutDown) => self.shut_down(done),
             (
                 State::Running,
@@ -294,6 +295,20 @@ impl Writer {
             }),
             (State::Running, _) => done.complete(Ok(())),
         }
+    }
+
+    fn rotate(&mut self) -> Result<(), StorageError> {
+        // Nothing has changed yet, so the journal continues if this fails.
+        let spare = self.shared.spares.take(self.shared.config.file_bytes)?;
+        for file in self.shared.files.lock().iter() {
+            file.handle.forbids_reuse.store(true, Ordering::Relaxed);
+        }
+        let rotated = self.chain.switch_to(&spare);
+        // Every file has at least one write.
+        let written = rotated.and_then(|()| self.chain.write(&mut self.block).map(drop));
+        written
+            .map_err(StorageError::from)
+            .inspect_err(|error| self.fail(error.clone()))
     }
 
     fn shut_down(&mut self, done: Done) {
@@ -390,7 +405,11 @@ fn push_frames(block: &mut BlockBuilder, change: &Change) {
             let header = plain_frame(FrameKind::Reset, group.id, life_id(*life));
             block.push(header, bytes::Bytes::new());
         }
-        Change::Barrier | Change::Refused(_) | Change::CopyForward { .. } | Change::ShutDown => {}
+        Change::Barrier
+        | Change::Refused(_)
+        | Change::CopyForward { .. }
+        | Change::Rotate
+        | Change::ShutDown => {}
     }
 }
 
@@ -464,7 +483,11 @@ fn publish<'a>(
             Latest::set_file(&mut index.reset, file);
         }),
         Change::Truncate { group, .. } => publish_drop(group, frames, |_| {}),
-        Change::Barrier | Change::Refused(_) | Change::CopyForward { .. } | Change::ShutDown => {}
+        Change::Barrier
+        | Change::Refused(_)
+        | Change::CopyForward { .. }
+        | Change::Rotate
+        | Change::ShutDown => {}
     }
 }
 

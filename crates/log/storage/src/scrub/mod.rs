@@ -28,6 +28,8 @@ pub(crate) struct Scrub {
     bookmark: Bookmark,
     /// The earliest time for the start of the next pass.
     next_pass: Duration,
+    /// When the current pass should be complete.
+    deadline: Duration,
     /// The time of the next read.
     next_read: Duration,
 }
@@ -38,6 +40,10 @@ impl Scrub {
         let interrupted = bookmark.position();
         Self {
             pass: interrupted.map(|position| Pass::resume(&engine, position)),
+            deadline: engine
+                .clock
+                .now()
+                .saturating_add(engine.config.scrub_interval),
             engine,
             bookmark,
             next_pass: Duration::ZERO,
@@ -67,8 +73,11 @@ impl Scrub {
             self.engine.scrub.begin_pass();
             self.pass = Some(Pass::begin(&self.engine));
             self.next_pass = now.saturating_add(self.engine.config.scrub_interval);
+            self.deadline = self.next_pass;
             return true;
         };
+        let overdue = metrics::gauge!("flotilla_storage_scrub_overdue_seconds");
+        overdue.set(now.saturating_sub(self.deadline));
         match pass.advance(&self.engine) {
             Ok(Some(bytes)) => {
                 self.engine.scrub.count(bytes);
@@ -79,6 +88,7 @@ impl Scrub {
             }
             Ok(None) => {
                 self.engine.scrub.end_pass();
+                overdue.set(0);
                 self.pass = None;
                 self.bookmark.remove(&self.engine);
                 self.next_read = self.next_pass;

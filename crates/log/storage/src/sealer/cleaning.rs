@@ -1,180 +1,125 @@
-//! Deletes purged and removed data, and frees its space.
+//! Forgets the pieces that were purged, removed or reset, and deletes the files in which nothing is needed.
 
-use std::sync::Arc;
+use flotilla_types::{LogIndex, RaftGroupId};
 
-use flotilla_types::{ErrorChain, LogIndex, RaftGroupId};
-
-use crate::engine::sweep_pieces;
+use super::leftover_collector::LeftoverCollector;
+use crate::engine::{Engine, sweep_pieces};
 use crate::error::StorageError;
-use crate::health::dead_space::DeadSpace;
-use crate::health::usage::Usage;
+use crate::pieces::Piece;
 use crate::rows::TABLE_ROOM_BYTES;
-use crate::sealed::{Piece, SealedLog};
-use crate::sealer::Sealer;
 use crate::sealer_queue::SealerTask;
 use crate::stored::drop_leftovers;
-use crate::tables::{Durability, EntryFamily, TablesError};
+use crate::tables::{Change, Durability, EntryFamily, RowFamily, TablesError, keys};
 
-impl Sealer {
-    /// Deletes data that can no longer be read. This frees space, so it continues when the disk is full.
-    pub(crate) fn clean(&mut self) -> Result<bool, StorageError> {
-        let sealer_queue = &self.engine.sealer_queue;
-        let task = [
-            SealerTask::DropRemoved,
-            SealerTask::SweepReset,
-            SealerTask::DropPurged,
-        ];
-        if !task.into_iter().any(|task| sealer_queue.is_waiting(task)) {
-            return Ok(false);
-        }
-        if !self.engine.space.finds_room_for(TABLE_ROOM_BYTES) {
-            return Err(TablesError::no_space().into());
-        }
-        let mut worked = self.drop_removed()?;
-        worked |= self.sweep_reset()?;
-        worked |= self.drop_purged()?;
-        Ok(worked)
+/// Bounds the time of one step, so that sealing continues while a large topic is deleted.
+const FILES_PER_STEP_MAX: usize = 32;
+
+/// Completes a task for one group, and returns the pieces that are gone.
+type Handler = fn(&Engine, RaftGroupId) -> Result<Vec<Piece>, StorageError>;
+
+const TASKS: [(SealerTask, Handler); 3] = [
+    (SealerTask::DropRemoved, drop_removed),
+    (SealerTask::SweepReset, sweep_reset),
+    (SealerTask::DropPurged, drop_purged),
+];
+
+/// This frees space, so it continues when the disk is full. Returns whether there was work.
+pub(super) fn clean(
+    engine: &Engine,
+    collector: &mut LeftoverCollector,
+) -> Result<bool, StorageError> {
+    let queue = &engine.sealer_queue;
+    let has_dead_files = engine.catalog.lock().dead().next().is_some();
+    if !has_dead_files && !TASKS.iter().any(|(task, _)| queue.is_waiting(*task)) {
+        return Ok(false);
     }
-
-    /// Deletes the pieces below each purge point that became durable. A piece that extends beyond the purge point
-    /// is kept completely, but readers do not see its purged part.
-    fn drop_purged(&mut self) -> Result<bool, StorageError> {
-        let ids = self.engine.sealer_queue.take_all(SealerTask::DropPurged);
-        let worked = !ids.is_empty();
-        self.for_each(SealerTask::DropPurged, ids, |sealer, id| {
-            let log = sealer.engine.sealed_log(id);
-            let purged = log.as_ref().and_then(|log| log.purged());
-            match (log, purged) {
-                (Some(log), Some(purged)) => sealer.drop_pieces(&log, purged.index),
-                _ => Ok(()),
-            }
-        })?;
-        Ok(worked)
+    if !engine.space.finds_room_for(TABLE_ROOM_BYTES) {
+        return Err(TablesError::no_space().into());
     }
-
-    /// Completes removals whose tombstones are durable. The files are deleted last. Then the journal may forget the
-    /// group.
-    fn drop_removed(&mut self) -> Result<bool, StorageError> {
-        let ids = self.engine.sealer_queue.take_all(SealerTask::DropRemoved);
-        let worked = !ids.is_empty();
-        self.for_each(SealerTask::DropRemoved, ids, |sealer, id| {
-            sealer
-                .engine
-                .tables
-                .drop_segments(id, LogIndex::new(u64::MAX))?;
-            if let Some(log) = sealer.engine.groups.lock().present.remove(&id) {
-                sealer.dropped_leftover_bytes += leftover_bytes(&log.pieces());
-            }
-            sealer.engine.journal.forget_removed(id);
-            Ok(())
-        })?;
-        Ok(worked)
-    }
-
-    /// Deletes the data of earlier lives of groups that were reset. The tables contain no data of the current life
-    /// yet, and the sealer has completed its work for earlier lives.
-    fn sweep_reset(&mut self) -> Result<bool, StorageError> {
-        let ids = self.engine.sealer_queue.take_all(SealerTask::SweepReset);
-        let worked = !ids.is_empty();
-        self.for_each(SealerTask::SweepReset, ids, |sealer, id| {
-            let engine = Arc::clone(&sealer.engine);
-            let log = engine.sealed_log(id);
-            let Some((log, life)) =
-                log.and_then(|log| Some((Arc::clone(&log), log.life_to_sweep_for()?)))
-            else {
-                return Ok(());
-            };
-            sweep_pieces(engine.tables.as_ref(), id, life)?;
-            sealer.dropped_leftover_bytes += log.set_swept(life);
-            sealer.reseal.retain(|(group, _)| *group != id);
-            // Entries that were applied in the meantime could not be sealed.
-            engine.sealer_queue.ask(SealerTask::Seal, id);
-            Ok(())
-        })?;
-        Ok(worked)
-    }
-
-    /// Executes a task for each group, and queues it again for the groups where it was not completed.
-    fn for_each(
-        &mut self,
-        task: SealerTask,
-        ids: impl IntoIterator<Item = RaftGroupId>,
-        mut act: impl FnMut(&mut Self, RaftGroupId) -> Result<(), StorageError>,
-    ) -> Result<(), StorageError> {
-        let mut outcome = Ok(());
-        for id in ids {
-            if outcome.is_ok() {
-                outcome = act(self, id);
-            }
-            self.may_release = true;
-            if outcome.is_err() {
-                self.engine.sealer_queue.ask(task, id);
-            }
-        }
-        outcome
-    }
-
-    fn drop_pieces(&mut self, log: &Arc<SealedLog>, last: LogIndex) -> Result<(), StorageError> {
-        let mut pieces = log.pieces();
-        pieces.retain(|piece| piece.last <= last);
-        let tables = &self.engine.tables;
-        if pieces
-            .iter()
-            .any(|piece| piece.family == EntryFamily::Segments)
-        {
-            tables.drop_segments(log.group, last)?;
-        }
-        let leftovers = pieces
-            .iter()
-            .filter(|piece| piece.family == EntryFamily::Leftovers);
-        let changes: Vec<_> = leftovers
-            .flat_map(|piece| drop_leftovers(log.group, piece))
-            .collect();
-        if !changes.is_empty() {
-            // This needs no sync: at startup, the purge point is read from the journal and the pieces are deleted
-            // again.
-            tables.write(&changes, Durability::Buffered)?;
-        }
-        self.dropped_leftover_bytes += leftover_bytes(&pieces);
-        log.forget_through(last);
-        Ok(())
-    }
-
-    /// Frees the space of deleted leftovers when they have the size of two segments and are a large part of all
-    /// leftovers.
-    pub(crate) fn compact_leftovers(&mut self) -> Result<bool, StorageError> {
-        let target = self.engine.config.segment_bytes_target;
-        let dropped = self.dropped_leftover_bytes;
-        let is_worthwhile = match self.engine.space.missing_bytes() {
-            0 => dropped >= 2 * target && dropped >= self.engine.usage().leftover_bytes / 4,
-            // Then everything counts.
-            _ => dropped >= target / 8,
-        };
-        if !is_worthwhile {
-            return Ok(false);
-        }
-        self.engine.tables.compact_leftovers()?;
-        self.dropped_leftover_bytes = 0;
-        Ok(true)
-    }
-
-    pub(crate) fn measure_dead_space(&self, usage: &Usage) {
-        match self.engine.tables.leftover_file_bytes() {
-            Ok(file_bytes) => {
-                let space = DeadSpace::new(usage, file_bytes);
-                metrics::gauge!("flotilla_storage_dead_bytes").set(space.dead_bytes as f64);
-                *self.engine.dead_space.lock() = space;
-            }
-            Err(error) => {
-                tracing::warn!(error = %ErrorChain(&error), "cannot measure the dead space in shared files");
-            }
+    for (task, handle) in TASKS {
+        let ids = queue.take_all(task);
+        for (position, id) in ids.iter().enumerate() {
+            let unfinished = ids[position..].iter().copied();
+            let pieces = handle(engine, *id).inspect_err(|_| queue.ask_all(task, unfinished))?;
+            collector.on_dropped(&pieces);
         }
     }
+    drop_dead_files(engine)?;
+    Ok(true)
 }
 
-fn leftover_bytes(pieces: &[Piece]) -> u64 {
-    let leftovers = pieces
+/// Completes a removal whose tombstones are durable. Then the journal may forget the group.
+fn drop_removed(engine: &Engine, id: RaftGroupId) -> Result<Vec<Piece>, StorageError> {
+    engine.tables.drop_segments(id, LogIndex::new(u64::MAX))?;
+    let log = engine.groups.lock().present.remove(&id);
+    let pieces = log.map_or_else(Vec::new, |log| log.forget_all());
+    engine.catalog.lock().abandon(&pieces, engine.clock.now());
+    engine.journal.forget_removed(id);
+    Ok(pieces)
+}
+
+/// Deletes the data of earlier lives. The tables contain no data of the current life yet.
+fn sweep_reset(engine: &Engine, id: RaftGroupId) -> Result<Vec<Piece>, StorageError> {
+    let Some(log) = engine.sealed_log(id) else {
+        return Ok(Vec::new());
+    };
+    let Some(life) = log.life_to_sweep_for() else {
+        return Ok(Vec::new());
+    };
+    sweep_pieces(engine.tables.as_ref(), id, life)?;
+    let pieces = log.set_swept(life);
+    engine.catalog.lock().abandon(&pieces, engine.clock.now());
+    // Entries that were applied in the meantime could not be sealed.
+    engine.sealer_queue.ask(SealerTask::Seal, id);
+    Ok(pieces)
+}
+
+/// Deletes the pieces below the durable purge point. A piece that extends beyond it is kept, but readers do not see its purged part.
+fn drop_purged(engine: &Engine, id: RaftGroupId) -> Result<Vec<Piece>, StorageError> {
+    let Some(log) = engine.sealed_log(id) else {
+        return Ok(Vec::new());
+    };
+    let Some(last) = log.purged().map(|purged| purged.index) else {
+        return Ok(Vec::new());
+    };
+    let purged: Vec<_> = log.with_pieces(|_, pieces| pieces.through(last).collect());
+    if purged
+        .iter()
+        .any(|piece| piece.family == EntryFamily::Segments)
+    {
+        engine.tables.drop_segments(id, last)?;
+    }
+    let leftovers = purged
         .iter()
         .filter(|piece| piece.family == EntryFamily::Leftovers);
-    leftovers.map(|piece| piece.bytes).sum()
+    let changes: Vec<_> = leftovers
+        .flat_map(|piece| drop_leftovers(id, piece))
+        .collect();
+    if !changes.is_empty() {
+        // This needs no sync: a start reads the purge point from the journal, and deletes the pieces again.
+        engine.tables.write(&changes, Durability::Buffered)?;
+    }
+    let pieces = log.forget_through(last);
+    engine.catalog.lock().release(&pieces, engine.clock.now());
+    if let Some(piece) = log.piece_at(last) {
+        engine.catalog.lock().note_purged_prefix(&piece);
+    }
+    Ok(pieces)
+}
+
+fn drop_dead_files(engine: &Engine) -> Result<(), StorageError> {
+    let dead: Vec<_> = engine
+        .catalog
+        .lock()
+        .dead()
+        .take(FILES_PER_STEP_MAX)
+        .collect();
+    for id in dead {
+        engine.tables.drop_shared_segment(id)?;
+        // This needs no sync: a list without a file is dead.
+        let list = Change::Delete(RowFamily::System, keys::run_list(id));
+        engine.tables.write(&[list], Durability::Buffered)?;
+        engine.catalog.lock().remove(id);
+    }
+    Ok(())
 }

@@ -14,11 +14,14 @@ const BURST_MIN: Duration = Duration::from_millis(1);
 const DELAY_MAX: Duration = Duration::from_millis(10);
 /// How many times longer than the work a pause inside a segment is, while the journal is far from its limit.
 const RELAXED_RATIO: u32 = 3;
+/// The average rate of rewriting, unless the disk is almost full.
+const REWRITE_BYTES_PER_SECOND: u64 = 64 << 20;
 
 /// Never pauses before [`Pacer::begin`] was called, so a stepped sealer does not wait.
 #[derive(Default)]
 pub(super) struct Pacer {
     working_since: Option<Duration>,
+    next_rewrite: Duration,
 }
 
 impl Pacer {
@@ -42,6 +45,24 @@ impl Pacer {
         if pause_ratio(engine) > 0 {
             engine.sealer_queue.pause(self.worked(engine));
         }
+    }
+
+    /// Rewriting keeps to its rate and waits while producers wait for the sealer, unless they wait for its space.
+    pub(super) fn allows_rewriting(&self, engine: &Engine) -> bool {
+        let is_due = engine.clock.now() >= self.next_rewrite;
+        engine.space.missing_bytes() > 0
+            || (is_due && engine.pressure.present() == WritePressure::None)
+    }
+
+    pub(super) fn count_rewrite(&mut self, started: Duration, bytes: u64) {
+        let millis = bytes * 1_000 / REWRITE_BYTES_PER_SECOND;
+        self.next_rewrite = started + Duration::from_millis(millis);
+    }
+
+    /// How long a sealer without work waits.
+    pub(super) fn idle_time(&self, engine: &Engine, longest: Duration) -> Duration {
+        let until_rewrite = self.next_rewrite.checked_sub(engine.clock.now());
+        until_rewrite.map_or(longest, |time| time.min(longest))
     }
 
     fn worked(&self, engine: &Engine) -> Duration {

@@ -1,49 +1,61 @@
 //! Releases journal files. The writer of the journal copies the entries forward that are still needed in the oldest
 //! files. The sealer requests this, continues with its work, and recycles the files when they are ready.
 
-use crossbeam_channel::{Receiver, TryRecvError, bounded};
-
+use super::pending::Pending;
+use crate::engine::Engine;
 use crate::error::StorageError;
 use crate::journal::Released;
-use crate::sealer::Sealer;
 
-/// A request to release files.
-pub(crate) struct Release {
-    released: Released,
-    receiver: Receiver<Result<(), StorageError>>,
+pub(super) enum Release {
+    Idle,
+    /// Entries have left the journal, or some time has passed, since the last request.
+    Due,
+    Requested(Pending, Released),
+    /// Another request is due when this one is complete.
+    Outdated(Pending, Released),
 }
 
-impl Sealer {
-    /// Processes the result of the last request and recycles its files. Then sends a new request if more files may
-    /// have become free. Returns true if files were recycled or requested.
-    pub(crate) fn release_files(&mut self) -> Result<bool, StorageError> {
-        let mut recycled = 0;
-        if let Some(release) = &self.release {
-            let result = match release.receiver.try_recv() {
-                Ok(result) => result,
-                Err(TryRecvError::Empty) => return Ok(false),
-                Err(TryRecvError::Disconnected) => Err(StorageError::Closed),
-            };
-            recycled = self.engine.journal.recycle(&release.released)?;
-            self.release = None;
-            let journal_bytes = self.engine.journal.bytes();
-            self.engine.pressure.observe_journal(journal_bytes);
-            result?;
+impl Release {
+    pub(super) fn set_due(&mut self) {
+        *self = match std::mem::replace(self, Self::Due) {
+            Self::Idle | Self::Due => Self::Due,
+            Self::Requested(pending, files) | Self::Outdated(pending, files) => {
+                Self::Outdated(pending, files)
+            }
+        };
+    }
+
+    pub(super) const fn is_in_progress(&self) -> bool {
+        matches!(self, Self::Requested(..) | Self::Outdated(..))
+    }
+
+    /// Recycles the files of the last request if it is complete, and returns whether it was.
+    pub(super) fn recycle(&mut self, engine: &Engine) -> Result<bool, StorageError> {
+        let (pending, files, next) = match self {
+            Self::Idle | Self::Due => return Ok(false),
+            Self::Requested(pending, files) => (pending, files, Self::Idle),
+            Self::Outdated(pending, files) => (pending, files, Self::Due),
+        };
+        let Some(result) = pending.take_result() else {
+            return Ok(false);
+        };
+        engine.journal.recycle(files)?;
+        *self = next;
+        engine.pressure.observe_journal(engine.journal.bytes());
+        result.map(|()| true)
+    }
+
+    /// Returns whether it has sent a request.
+    pub(super) fn request_if_due(
+        &mut self,
+        engine: &Engine,
+        copy_bytes_max: impl FnOnce() -> u64,
+    ) -> bool {
+        if !matches!(self, Self::Due) || !engine.journal.has_full_file() {
+            return false;
         }
-        if self.may_release && self.engine.journal.has_full_file() {
-            self.may_release = false;
-            let (sender, receiver) = bounded(1);
-            let done = Box::new(move |result| {
-                // The sealer may have ended already.
-                let _ = sender.send(result);
-            });
-            let released = self
-                .engine
-                .journal
-                .copy_forward(self.copy_bytes_max(), done);
-            self.release = Some(Release { released, receiver });
-            return Ok(true);
-        }
-        Ok(recycled > 0)
+        let (pending, done) = Pending::new();
+        *self = Self::Requested(pending, engine.journal.copy_forward(copy_bytes_max(), done));
+        true
     }
 }

@@ -77,7 +77,8 @@ pub(super) fn visit_items(block: &[u8], mut visit: impl FnMut(&[u8], Range<usize
 
 /// RocksDB appends a sequence number and a type to the keys of data blocks.
 pub(super) fn entry_key(stored: &[u8]) -> Option<EntryKey> {
-    EntryKey::decode(stored.get(..EntryKey::BYTES)?)
+    let (key, _) = stored.split_last_chunk::<8>()?;
+    EntryKey::of_key(key)
 }
 
 impl<'a> Item<'a> {
@@ -107,11 +108,9 @@ impl BlockIndex {
     }
 
     /// The positions of the data blocks, from the one that has this key on.
-    pub(super) fn blocks_from(&self, key: EntryKey) -> impl Iterator<Item = Range<u64>> {
+    pub(super) fn blocks_from(&self, key: &[u8]) -> impl Iterator<Item = Range<u64>> + use<'_> {
         let (restarts, _) = self.block[self.restarts.clone()].as_chunks::<4>();
-        let key = key.encode();
-        let is_before =
-            |restart: &[u8; 4]| self.item(*restart).is_some_and(|(last, _)| last < &key[..]);
+        let is_before = |restart: &[u8; 4]| self.item(*restart).is_some_and(|(last, _)| last < key);
         let first = restarts.partition_point(is_before);
         let items = restarts[first..]
             .iter()
@@ -181,7 +180,7 @@ mod tests {
             prop_assert_eq!(index(&block), None);
             if let Some(index) = BlockIndex::new(block) {
                 let key = EntryKey::new(RaftGroupId::new(1), LogIndex::new(2));
-                prop_assert!(index.blocks_from(key).count() <= restart_count as usize);
+                prop_assert!(index.blocks_from(&key.encode()).count() <= restart_count as usize);
             }
         }
     }

@@ -7,6 +7,7 @@
 //! |-------------|---------------------------------|-----------------------|----------------------------|------------------------|
 //! | `segments`  | group u32 · index u64           | `StoredEntry`         | never                      | its file is dropped    |
 //! | `leftovers` | group u32 · index u64           | `StoredEntry`         | never                      | purged or resealed     |
+//! | `shared-<n>`| segment u64 · group · index     | `StoredEntry`         | never                      | its file is dropped    |
 //! | `rows`      | group u32 · key of the caller   | bytes of the caller   | the caller's business      | the group is removed   |
 //! | `system`    | `01`                            | format version u32    | only by an upgrade         | for ever               |
 //! | `system`    | `02`                            | `Identity`            | starts, at each start      | for ever               |
@@ -15,15 +16,17 @@
 //! | `system`    | `05` · group u32                | life u64 of the rows  | at each reset              | the group is removed   |
 //! | `system`    | `06` · group u32                | life u64 of the pieces| after each reset           | the group is removed   |
 //! | `system`    | `07`                            | `ScrubPosition`       | while the scrub reads      | its pass ends          |
+//! | `system`    | `08` · segment u64              | `RunList`             | never                      | its file is dropped    |
+//! | `system`    | `09`                            | time since an erasure | every minute               | for ever               |
 //!
-//! There are no rows for segments. The manifest of RocksDB contains each file with its first and last key. It has
+//! There are no rows for the files in `segments`. The manifest of RocksDB contains each file with its first and last key. It has
 //! checksums and changes atomically with the files, so a second list would only be a source of errors.
 
 use std::ops::Range;
 
 use flotilla_types::{LogIndex, RaftGroupId};
 
-/// The column families. A data directory with an additional one was written by a newer version.
+/// The column families, beside those of shared segments. A data directory with an additional one was written by a newer version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Family {
     Segments,
@@ -52,8 +55,54 @@ const LEFTOVER_RUN: u8 = 0x04;
 const ROWS_LIFE: u8 = 0x05;
 const PIECES_LIFE: u8 = 0x06;
 const SCRUB_POSITION: u8 = 0x07;
+const RUN_LIST: u8 = 0x08;
+const ERASURE_AGE: u8 = 0x09;
 
-/// Key of a log entry, in `segments` and in `leftovers`.
+const SHARED_FAMILY_PREFIX: &str = "shared-";
+
+/// Identifies a shared segment: its number u48 · the number of its column family u16. All keys in the file begin with it, so the
+/// file overlaps no other one. A later segment has a greater id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SegmentId(u64);
+
+impl SegmentId {
+    pub(crate) const fn new(number: u64, family: u16) -> Self {
+        Self(number << u16::BITS | family as u64)
+    }
+
+    pub(crate) const fn number(self) -> u64 {
+        self.0 >> u16::BITS
+    }
+
+    pub(crate) const fn family(self) -> u16 {
+        self.0 as u16
+    }
+
+    pub(super) fn family_name(self) -> String {
+        format!("{SHARED_FAMILY_PREFIX}{}", self.family())
+    }
+
+    pub(super) const fn encode(self) -> [u8; 8] {
+        self.0.to_be_bytes()
+    }
+
+    /// The segment with which a key begins.
+    pub(super) fn of_key(key: &[u8]) -> Option<Self> {
+        Some(Self(u64::from_be_bytes(*key.first_chunk()?)))
+    }
+
+    /// All keys in the file.
+    pub(super) const fn keys(self) -> Range<[u8; 8]> {
+        self.encode()..Self(self.0 + 1).encode()
+    }
+}
+
+pub(super) fn is_shared_family(name: &str) -> bool {
+    let number = name.strip_prefix(SHARED_FAMILY_PREFIX);
+    number.is_some_and(|number| number.parse::<u16>().is_ok())
+}
+
+/// Key of a log entry. In a shared segment, it follows the id of the segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EntryKey {
     pub(crate) group: RaftGroupId,
@@ -72,6 +121,11 @@ impl EntryKey {
         bytes[..4].copy_from_slice(&self.group.get().to_be_bytes());
         bytes[4..].copy_from_slice(&self.index.get().to_be_bytes());
         bytes
+    }
+
+    /// Decodes the end of a key of any family.
+    pub(super) fn of_key(key: &[u8]) -> Option<Self> {
+        Self::decode(key.last_chunk::<{ Self::BYTES }>()?)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
@@ -120,6 +174,22 @@ pub(crate) fn identity() -> Vec<u8> {
 
 pub(crate) fn scrub_position() -> Vec<u8> {
     vec![SCRUB_POSITION]
+}
+
+pub(crate) fn erasure_age() -> Vec<u8> {
+    vec![ERASURE_AGE]
+}
+
+pub(crate) fn run_list(segment: SegmentId) -> Vec<u8> {
+    [&[RUN_LIST][..], &segment.encode()].concat()
+}
+
+pub(crate) fn decode_run_list(key: &[u8]) -> Option<SegmentId> {
+    SegmentId::of_key(key.strip_prefix(&[RUN_LIST])?)
+}
+
+pub(crate) fn all_run_lists() -> Range<Vec<u8>> {
+    vec![RUN_LIST]..vec![RUN_LIST + 1]
 }
 
 pub(crate) fn tombstone(group: RaftGroupId) -> Vec<u8> {
@@ -257,6 +327,11 @@ mod tests {
         assert_eq!(rows_life(RaftGroupId::new(7)), [5, 0, 0, 0, 7]);
         assert_eq!(pieces_life(RaftGroupId::new(7)), [6, 0, 0, 0, 7]);
         assert_eq!(scrub_position(), [7]);
+        let segment = SegmentId::new(5, 2);
+        assert_eq!(run_list(segment), [8, 0, 0, 0, 0, 0, 5, 0, 2]);
+        assert_eq!(decode_run_list(&run_list(segment)), Some(segment));
+        assert_eq!(segment.family_name(), "shared-2");
+        assert_eq!(erasure_age(), [9]);
         let names: Vec<_> = Family::ALL.iter().map(|family| family.name()).collect();
         assert_eq!(names, ["segments", "leftovers", "rows", "system"]);
     }

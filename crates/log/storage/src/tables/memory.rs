@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use crate::config::StorageConfig;
 use crate::disk::Fault;
-use crate::tables::keys::EntryKey;
+use crate::tables::keys::{EntryKey, SegmentId};
 use crate::tables::{
     Change, Durability, EntryFamily, EntryScan, EntryVisitor, KeyValue, OpenTables,
     OpenTablesError, RowFamily, SegmentFile, SegmentWriter, Tables, TablesError,
@@ -44,6 +44,7 @@ type Interruption = (Moment, Box<dyn FnOnce() + Send>);
 struct State {
     is_open: bool,
     segments: BTreeMap<EntryKey, Segment>,
+    shared: BTreeMap<SegmentId, Segment>,
     /// What a reader sees, and what a crash without any unsynced change leaves.
     visible: Rows,
     durable: Rows,
@@ -173,11 +174,15 @@ impl MemoryTables {
         let key = EntryKey::new(group, index);
         let State {
             segments,
+            shared,
             visible,
             durable,
             ..
         } = &mut *state;
-        let values = segments.values_mut().map(|segment| &mut segment.values);
+        let values = segments
+            .values_mut()
+            .chain(shared.values_mut())
+            .map(|segment| &mut segment.values);
         let leftovers = [&mut visible.leftovers, &mut durable.leftovers];
         let mut found = false;
         for value in values
@@ -326,16 +331,39 @@ impl Tables for MemoryTables {
     }
 
     fn begin_segment(&self, first: EntryKey) -> Result<Box<dyn SegmentWriter + '_>, TablesError> {
-        let segment = Segment {
-            last: first.index,
-            bytes: 0,
-            values: BTreeMap::new(),
-        };
-        Ok(Box::new(MemorySegment {
-            tables: self,
-            first,
-            segment,
+        Ok(MemorySegment::begin(self, move |state, segment| {
+            let overlap = state.segments.iter().find(|(start, other)| {
+                start.group == first.group
+                    && start.index <= segment.last
+                    && first.index <= other.last
+            });
+            assert!(overlap.is_none(), "an entry is in at most one segment");
+            state.segments.insert(first, segment);
         }))
+    }
+
+    fn shared_segments(&self) -> Result<Vec<(SegmentId, u64)>, TablesError> {
+        self.look(|state| {
+            state
+                .shared
+                .iter()
+                .map(|(id, segment)| (*id, segment.bytes))
+                .collect()
+        })
+    }
+
+    fn begin_shared_segment(
+        &self,
+        id: SegmentId,
+    ) -> Result<Box<dyn SegmentWriter + '_>, TablesError> {
+        Ok(MemorySegment::begin(self, move |state, segment| {
+            let replaced = state.shared.insert(id, segment);
+            assert!(replaced.is_none(), "each shared segment has its own id");
+        }))
+    }
+
+    fn drop_shared_segment(&self, id: SegmentId) -> Result<(), TablesError> {
+        self.operate(|state| drop(state.shared.remove(&id)))
     }
 
     fn drop_segments(&self, group: RaftGroupId, last: LogIndex) -> Result<(), TablesError> {
@@ -368,6 +396,20 @@ impl Tables for MemoryTables {
         })
     }
 
+    /// All durable leftovers count as one file.
+    fn leftover_files(&self) -> Result<Vec<u64>, TablesError> {
+        Ok(vec![0])
+    }
+
+    fn leftover_keys(&self, _file: u64) -> Result<Vec<(EntryKey, u64)>, TablesError> {
+        self.look(|state| {
+            let entries = state.durable.leftovers.iter();
+            entries
+                .map(|(key, value)| (*key, value.len() as u64))
+                .collect()
+        })
+    }
+
     fn scan(&self, scan: &EntryScan, visit: &mut EntryVisitor<'_>) -> Result<(), TablesError> {
         let (group, range) = (scan.group, &scan.range);
         if self.state.lock().unreadable == Some(group) {
@@ -385,6 +427,10 @@ impl Tables for MemoryTables {
             };
             match scan.family {
                 EntryFamily::Leftovers => select(&state.visible.leftovers),
+                EntryFamily::Shared(id) => {
+                    let segment = state.shared.get(&id);
+                    segment.map_or_else(Vec::new, |segment| select(&segment.values))
+                }
                 EntryFamily::Segments => state
                     .segments
                     .values()
@@ -459,39 +505,46 @@ impl Tables for MemoryTables {
     }
 }
 
-struct MemorySegment<'a> {
+struct MemorySegment<'a, Insert> {
     tables: &'a MemoryTables,
-    first: EntryKey,
     segment: Segment,
+    insert: Insert,
 }
 
-impl SegmentWriter for MemorySegment<'_> {
+impl<'a, Insert: FnOnce(&mut State, Segment)> MemorySegment<'a, Insert> {
+    fn begin(tables: &'a MemoryTables, insert: Insert) -> Box<Self> {
+        let segment = Segment {
+            last: LogIndex::new(0),
+            bytes: 0,
+            values: BTreeMap::new(),
+        };
+        Box::new(Self {
+            tables,
+            segment,
+            insert,
+        })
+    }
+}
+
+impl<Insert: FnOnce(&mut State, Segment)> SegmentWriter for MemorySegment<'_, Insert> {
     fn put(&mut self, key: EntryKey, value: &[u8]) -> Result<(), TablesError> {
+        let previous = self.segment.values.keys().next_back();
+        assert!(previous < Some(&key), "the keys of a segment increase");
         self.segment.last = key.index;
         self.segment.bytes += value.len() as u64;
         self.segment.values.insert(key, value.to_vec());
         Ok(())
     }
 
-    fn ingest(self: Box<Self>) -> Result<SegmentFile, TablesError> {
+    fn ingest(self: Box<Self>) -> Result<u64, TablesError> {
         let Self {
             tables,
-            first,
             segment,
+            insert,
         } = *self;
-        let file = SegmentFile {
-            first,
-            last: segment.last,
-            bytes: segment.bytes,
-        };
+        let bytes = segment.bytes;
         tables.reach(Moment::Ingest);
-        tables.operate(|state| {
-            let overlap = state.segments.iter().find(|(start, other)| {
-                start.group == first.group && start.index <= file.last && first.index <= other.last
-            });
-            assert!(overlap.is_none(), "an entry is in at most one segment");
-            state.segments.insert(first, segment);
-        })?;
-        Ok(file)
+        tables.operate(|state| insert(state, segment))?;
+        Ok(bytes)
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! This module depends neither on Raft, nor on the journal, nor on the rules for sealing.
 
+mod blob_files;
 mod block_format;
 pub(crate) mod keys;
 pub(crate) mod memory;
@@ -14,12 +15,12 @@ pub(crate) mod rocks;
 mod rocks_damage;
 mod rocks_files;
 mod rocks_segment;
+pub(crate) mod run_list;
 pub(crate) mod segment_reader;
 pub(crate) mod values;
 
 pub(crate) use options::LEFTOVERS_MEMTABLE_BYTES;
 
-use std::fs::File;
 use std::io;
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
@@ -29,7 +30,8 @@ use flotilla_types::{LogIndex, RaftGroupId};
 
 use crate::config::StorageConfig;
 use crate::error::StorageError;
-use crate::tables::keys::EntryKey;
+use crate::tables::keys::{EntryKey, SegmentId};
+use crate::tables::segment_reader::SegmentReader;
 
 /// Opens the tables of a data directory, and recovers existing ones.
 pub(crate) trait OpenTables: Send + Sync {
@@ -37,10 +39,23 @@ pub(crate) trait OpenTables: Send + Sync {
 }
 
 /// The families for log entries outside the journal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum EntryFamily {
+    /// A file for each run. Written up to format level 3.
     Segments,
+    /// Small runs in blob files. Written up to format level 3.
     Leftovers,
+    Shared(SegmentId),
+}
+
+impl EntryFamily {
+    /// The key as RocksDB has it.
+    fn stored_key(self, key: EntryKey) -> Vec<u8> {
+        match self {
+            Self::Segments | Self::Leftovers => key.encode().to_vec(),
+            Self::Shared(segment) => [&segment.encode()[..], &key.encode()].concat(),
+        }
+    }
 }
 
 /// The families for small rows.
@@ -89,7 +104,7 @@ pub(crate) struct SegmentFile {
 pub type KeyValue = (Vec<u8>, Vec<u8>);
 
 pub(crate) trait Tables: Send + Sync {
-    /// All segments, in key order.
+    /// All files of [`EntryFamily::Segments`], in key order.
     fn segments(&self) -> Result<Vec<SegmentFile>, TablesError>;
 
     /// Starts a segment. It becomes visible with [`SegmentWriter::ingest`].
@@ -98,28 +113,50 @@ pub(crate) trait Tables: Send + Sync {
     /// Deletes the files of the group's segments that end at or before `last`, durably.
     fn drop_segments(&self, group: RaftGroupId, last: LogIndex) -> Result<(), TablesError>;
 
+    /// All shared segments, with the sizes of their files.
+    fn shared_segments(&self) -> Result<Vec<(SegmentId, u64)>, TablesError>;
+
+    fn begin_shared_segment(
+        &self,
+        id: SegmentId,
+    ) -> Result<Box<dyn SegmentWriter + '_>, TablesError>;
+
+    /// Deletes the file durably, if it exists.
+    fn drop_shared_segment(&self, id: SegmentId) -> Result<(), TablesError>;
+
     /// Writes entries without a write-ahead log. A crash before [`Self::flush_leftovers`] loses them.
     fn write_leftovers(&self, entries: &[(EntryKey, Vec<u8>)]) -> Result<(), TablesError>;
 
     /// Makes all leftovers durable.
     fn flush_leftovers(&self) -> Result<(), TablesError>;
 
-    /// Frees the space of deleted leftovers. Rewrites only keys.
+    /// Deletes the files in which all leftovers were deleted or written again. Rewrites only keys.
     fn compact_leftovers(&self) -> Result<(), TablesError>;
 
     /// The size of the files with leftovers, including deleted ones whose space is not freed.
     fn leftover_file_bytes(&self) -> Result<u64, TablesError>;
 
+    /// The numbers of the files with leftovers, oldest first.
+    fn leftover_files(&self) -> Result<Vec<u64>, TablesError>;
+
+    /// The keys in a file of leftovers, deleted or not, in order and with the sizes of their values.
+    fn leftover_keys(&self, file: u64) -> Result<Vec<(EntryKey, u64)>, TablesError>;
+
     /// Passes the stored values of one group to `visit` in index order, until it returns `Break`.
     fn scan(&self, scan: &EntryScan, visit: &mut EntryVisitor<'_>) -> Result<(), TablesError>;
 
-    /// The file of the segment that ends with `last`, if it is at hand.
-    fn open_segment(&self, _last: EntryKey) -> Option<Arc<File>> {
+    /// The file of the run that ends with `last`, if it is at hand.
+    fn open_segment(&self, _family: EntryFamily, _last: EntryKey) -> Option<Arc<SegmentReader>> {
         None
     }
 
     /// Applies changes in order and atomically. `Synced` also syncs earlier changes, even if `changes` is empty.
     fn write(&self, changes: &[Change], durability: Durability) -> Result<(), TablesError>;
+
+    /// Writes the memtables to files, so that the write-ahead logs are deleted. A quiet node would keep them for months.
+    fn flush(&self) -> Result<(), TablesError> {
+        Ok(())
+    }
 
     fn row(&self, family: RowFamily, key: &[u8]) -> Result<Option<Vec<u8>>, TablesError>;
 
@@ -151,8 +188,8 @@ pub(crate) trait SegmentWriter {
     /// Adds a stored value. Keys must increase.
     fn put(&mut self, key: EntryKey, value: &[u8]) -> Result<(), TablesError>;
 
-    /// Makes the segment durable and visible in one step.
-    fn ingest(self: Box<Self>) -> Result<SegmentFile, TablesError>;
+    /// Makes the segment durable and visible in one step. Returns the size of its file.
+    fn ingest(self: Box<Self>) -> Result<u64, TablesError>;
 }
 
 /// Why an operation on the tables failed. It is cheap to clone, because one failure can affect many callers.

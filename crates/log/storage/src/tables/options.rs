@@ -13,6 +13,8 @@ const MIB: usize = 1 << 20;
 pub(crate) const LEFTOVERS_MEMTABLE_BYTES: usize = 32 * MIB;
 const ROWS_MEMTABLE_BYTES: usize = 8 * MIB;
 const SYSTEM_MEMTABLE_BYTES: usize = MIB;
+/// After each range deletion, the next read sorts all range deletions in the memtable. Every removed group leaves some.
+const MEMTABLE_RANGE_DELETIONS_MAX: usize = 1_000;
 
 pub(crate) fn database(config: &StorageConfig) -> Options {
     let mut options = Options::default();
@@ -71,16 +73,16 @@ fn segments(cache: &Cache) -> Options {
     options
 }
 
-/// Values are stored in blob files, which are never rewritten: flushes and compactions only write keys. A blob file
+/// Values are stored in blob files, which RocksDB never rewrites: flushes and compactions only write keys. A blob file
 /// is deleted when no key refers to it.
 fn leftovers(cache: &Cache) -> Options {
-    let mut options = Options::default();
+    let mut options = with_range_deletions();
     options.set_enable_blob_files(true);
     // For smaller values, the reference would be almost as large as the value.
     options.set_min_blob_size(256);
     options.set_blob_file_size(64 * MIB as u64);
     options.set_blob_compression_type(DBCompressionType::None);
-    // Garbage collection would rewrite values that only wait for the end of their retention.
+    // The sealer collects garbage instead. RocksDB would select files by age, and refuse all writes after a damaged value.
     options.set_enable_blob_gc(false);
     options.set_compression_type(DBCompressionType::None);
     options.set_write_buffer_size(LEFTOVERS_MEMTABLE_BYTES);
@@ -90,7 +92,7 @@ fn leftovers(cache: &Cache) -> Options {
 }
 
 fn rows(cache: &Cache, memtable_bytes: usize) -> Options {
-    let mut options = Options::default();
+    let mut options = with_range_deletions();
     options.set_write_buffer_size(memtable_bytes);
     options.set_max_write_buffer_number(2);
     options.set_compression_type(DBCompressionType::Lz4);
@@ -99,6 +101,12 @@ fn rows(cache: &Cache, memtable_bytes: usize) -> Options {
     table.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&table);
     options
+}
+
+fn with_range_deletions() -> Options {
+    let limit = format!("memtable_max_range_deletions={MEMTABLE_RANGE_DELETIONS_MAX}");
+    let options = Options::default().get_options_from_string(limit);
+    options.expect("the linked RocksDB has this option")
 }
 
 fn table(cache: &Cache, block_bytes: usize) -> BlockBasedOptions {

@@ -1,6 +1,5 @@
 //! The tables, implemented with RocksDB.
 
-use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
@@ -10,19 +9,22 @@ use std::sync::Arc;
 use flotilla_types::{LogIndex, RaftGroupId};
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use rocksdb::{
-    ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Direction, IngestExternalFileOptions,
-    IteratorMode, LiveFile, Options, ReadOptions, WriteBatch, WriteOptions,
+    BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBRecoveryMode, Direction,
+    IngestExternalFileOptions, IteratorMode, LiveFile, Options, ReadOptions, WriteBatch,
+    WriteOptions,
 };
 
 use crate::config::StorageConfig;
 use crate::directory_lock::lock_directory;
-use crate::tables::keys::{EntryKey, Family};
-use crate::tables::rocks_damage;
+use crate::tables::keys::{self, EntryKey, Family, SegmentId};
+use crate::tables::rocks_damage::{self, DB};
 use crate::tables::rocks_files::SegmentPaths;
 use crate::tables::rocks_segment::RocksSegment;
+use crate::tables::segment_reader::SegmentReader;
 use crate::tables::{
     Change, Durability, EntryFamily, EntryScan, EntryVisitor, KeyValue, OpenTables,
-    OpenTablesError, RowFamily, SegmentFile, SegmentWriter, Tables, TablesError, options,
+    OpenTablesError, RowFamily, SegmentFile, SegmentWriter, Tables, TablesError, blob_files,
+    options,
 };
 
 /// Opens RocksDB in `tables/` of a data directory. Segments are written in `sealing/` before they are ingested.
@@ -69,14 +71,9 @@ impl RocksTables {
         let tables_dir = dir.join("tables");
         let database = options::database(config);
         rocks_damage::repair_file_list(&tables_dir);
-        refuse_newer_families(&database, &tables_dir)?;
+        let shared = shared_families(&database, &tables_dir)?;
         let cache = options::block_cache(config);
-        let families = || {
-            let families = Family::ALL.into_iter().map(|family| {
-                ColumnFamilyDescriptor::new(family.name(), options::family(family, &cache))
-            });
-            families.collect()
-        };
+        let families = || descriptors(&shared, &cache);
         let db = rocks_damage::open(&database, &tables_dir, families).map_err(failure)?;
         Ok(Self {
             opened: RwLock::new(Some(Opened { db, _lock: lock })),
@@ -94,11 +91,8 @@ impl RocksTables {
         // An incomplete last write and a damaged segment cannot be removed here, so they are tolerated.
         database.set_paranoid_checks(false);
         database.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-        refuse_newer_families(&database, &tables_dir)?;
         let cache = options::block_cache(config);
-        let families = Family::ALL.into_iter().map(|family| {
-            ColumnFamilyDescriptor::new(family.name(), options::family(family, &cache))
-        });
+        let families = descriptors(&shared_families(&database, &tables_dir)?, &cache);
         let db = DB::open_cf_descriptors_read_only(&database, &tables_dir, families, false)
             .map_err(failure)?;
         Ok(Self {
@@ -118,13 +112,25 @@ impl RocksTables {
 }
 
 impl Opened {
-    fn family(&self, family: Family) -> &ColumnFamily {
+    fn family(&self, family: Family) -> Arc<BoundColumnFamily<'_>> {
         self.db
             .cf_handle(family.name())
             .expect("all families were opened together")
     }
 
-    pub(crate) fn ingest(&self, path: &Path) -> Result<(), TablesError> {
+    fn entry_family(&self, family: EntryFamily) -> Result<Arc<BoundColumnFamily<'_>>, TablesError> {
+        match family {
+            EntryFamily::Segments => Ok(self.family(Family::Segments)),
+            EntryFamily::Leftovers => Ok(self.family(Family::Leftovers)),
+            EntryFamily::Shared(segment) => {
+                let name = segment.family_name();
+                let handle = self.db.cf_handle(&name);
+                handle.ok_or_else(|| corrupt(format!("column family {name} is missing")))
+            }
+        }
+    }
+
+    pub(crate) fn ingest(&self, family: EntryFamily, path: &Path) -> Result<(), TablesError> {
         let mut ingest = IngestExternalFileOptions::default();
         ingest.set_move_files(true);
         // Entries never change, so snapshots need not be consistent. Without its own sequence number, a file never
@@ -133,7 +139,7 @@ impl Opened {
         // Two segments with the same entry would be a bug. In this case the ingestion must fail.
         ingest.set_allow_global_seqno(false);
         ingest.set_allow_blocking_flush(false);
-        let segments = self.family(Family::Segments);
+        let segments = &self.entry_family(family)?;
         self.db
             .ingest_external_file_cf_opts(segments, &ingest, vec![path])
             .map_err(failure)
@@ -142,19 +148,19 @@ impl Opened {
     fn add(&self, batch: &mut WriteBatch, change: &Change) {
         match change {
             Change::Put(family, key, value) => {
-                batch.put_cf(self.family(row_family(*family)), key, value);
+                batch.put_cf(&self.family(row_family(*family)), key, value);
             }
-            Change::Delete(family, key) => batch.delete_cf(self.family(row_family(*family)), key),
+            Change::Delete(family, key) => batch.delete_cf(&self.family(row_family(*family)), key),
             Change::DeleteRange(family, range) => {
                 if range.start < range.end {
-                    let family = self.family(row_family(*family));
+                    let family = &self.family(row_family(*family));
                     batch.delete_range_cf(family, &range.start, &range.end);
                 }
             }
             Change::DropLeftovers(group, range) => {
                 let start = EntryKey::new(*group, range.start).encode();
                 let end = EntryKey::new(*group, range.end).encode();
-                batch.delete_range_cf(self.family(Family::Leftovers), start, end);
+                batch.delete_range_cf(&self.family(Family::Leftovers), start, end);
             }
         }
     }
@@ -196,7 +202,7 @@ impl Tables for RocksTables {
             opened,
             &self.segment_options,
             path,
-            first,
+            EntryFamily::Segments,
         )?))
     }
 
@@ -207,15 +213,57 @@ impl Tables for RocksTables {
         let from = EntryKey::new(group, LogIndex::new(0)).encode();
         let to = EntryKey::new(group, last).encode();
         let opened = self.opened()?;
-        let segments = opened.family(Family::Segments);
+        let segments = &opened.family(Family::Segments);
         let dropped = opened.db.delete_file_in_range_cf(segments, from, to);
         self.segment_paths.forget(group, last);
         dropped.map_err(failure)
     }
 
+    fn shared_segments(&self) -> Result<Vec<(SegmentId, u64)>, TablesError> {
+        let mut files = self.opened()?.db.live_files().map_err(failure)?;
+        files.retain(|file| keys::is_shared_family(&file.column_family_name));
+        let segment = |file: LiveFile| match file.start_key.as_deref().and_then(SegmentId::of_key) {
+            Some(id) => Ok((id, file.size as u64)),
+            None => Err(corrupt(format!(
+                "file {} is not a shared segment",
+                file.name
+            ))),
+        };
+        files.into_iter().map(segment).collect()
+    }
+
+    fn begin_shared_segment(
+        &self,
+        id: SegmentId,
+    ) -> Result<Box<dyn SegmentWriter + '_>, TablesError> {
+        let opened = self.opened()?;
+        let options = &self.segment_options;
+        let family = id.family_name();
+        if opened.db.cf_handle(&family).is_none() {
+            opened.db.create_cf(family, options).map_err(failure)?;
+        }
+        let path = self.sealing_dir.join(format!("{}.sst", id.number()));
+        let segment = RocksSegment::create(opened, options, path, EntryFamily::Shared(id))?;
+        Ok(Box::new(segment))
+    }
+
+    fn drop_shared_segment(&self, id: SegmentId) -> Result<(), TablesError> {
+        if self.is_read_only {
+            return Ok(());
+        }
+        let opened = self.opened()?;
+        let Some(family) = opened.db.cf_handle(&id.family_name()) else {
+            return Ok(());
+        };
+        let Range { start, end } = id.keys();
+        let dropped = opened.db.delete_file_in_range_cf(&family, start, end);
+        self.segment_paths.forget_shared(id);
+        dropped.map_err(failure)
+    }
+
     fn write_leftovers(&self, entries: &[(EntryKey, Vec<u8>)]) -> Result<(), TablesError> {
         let opened = self.opened()?;
-        let leftovers = opened.family(Family::Leftovers);
+        let leftovers = &opened.family(Family::Leftovers);
         let mut batch = WriteBatch::default();
         for (key, value) in entries {
             batch.put_cf(leftovers, key.encode(), value);
@@ -229,13 +277,13 @@ impl Tables for RocksTables {
         let opened = self.opened()?;
         opened
             .db
-            .flush_cf(opened.family(Family::Leftovers))
+            .flush_cf(&opened.family(Family::Leftovers))
             .map_err(failure)
     }
 
     fn compact_leftovers(&self) -> Result<(), TablesError> {
         let opened = self.opened()?;
-        let leftovers = opened.family(Family::Leftovers);
+        let leftovers = &opened.family(Family::Leftovers);
         opened
             .db
             .compact_range_cf(leftovers, None::<&[u8]>, None::<&[u8]>);
@@ -244,7 +292,7 @@ impl Tables for RocksTables {
 
     fn leftover_file_bytes(&self) -> Result<u64, TablesError> {
         let opened = self.opened()?;
-        let leftovers = opened.family(Family::Leftovers);
+        let leftovers = &opened.family(Family::Leftovers);
         let mut bytes = 0;
         for property in ["rocksdb.live-sst-files-size", "rocksdb.live-blob-file-size"] {
             let value = opened.db.property_int_value_cf(leftovers, property);
@@ -253,23 +301,32 @@ impl Tables for RocksTables {
         Ok(bytes)
     }
 
+    fn leftover_files(&self) -> Result<Vec<u64>, TablesError> {
+        blob_files::list(self.opened()?.db.path())
+            .map_err(|error| TablesError::Failed(Arc::new(error)))
+    }
+
+    fn leftover_keys(&self, file: u64) -> Result<Vec<(EntryKey, u64)>, TablesError> {
+        blob_files::keys(self.opened()?.db.path(), file)
+            .map_err(|error| TablesError::Failed(Arc::new(error)))
+    }
+
     fn scan(&self, scan: &EntryScan, visit: &mut EntryVisitor<'_>) -> Result<(), TablesError> {
         let opened = self.opened()?;
-        let family = match scan.family {
-            EntryFamily::Segments => opened.family(Family::Segments),
-            EntryFamily::Leftovers => opened.family(Family::Leftovers),
-        };
-        let start = EntryKey::new(scan.group, scan.range.start).encode();
-        let mut options = bounded(&start, &EntryKey::new(scan.group, scan.range.end).encode());
+        let family = &opened.entry_family(scan.family)?;
+        let key_of = |index| scan.family.stored_key(EntryKey::new(scan.group, index));
+        let start = key_of(scan.range.start);
+        let mut options = bounded(&start, &key_of(scan.range.end));
         // Bulk reads would displace the indexes in the cache. The data is in the page cache anyway.
         options.fill_cache(false);
         // No `readahead_size`: RocksDB would copy each block through a buffer, and read more than is needed.
         let mut entries = opened.db.raw_iterator_cf_opt(family, options);
         entries.seek(start);
         while let Some((key, value)) = entries.item() {
-            let key = EntryKey::decode(key)
+            let key = EntryKey::of_key(key)
                 .ok_or_else(|| corrupt("a key is not a valid entry key".to_owned()))?;
-            if visit(key, value).is_break() {
+            // The next block may belong to another group, and so would its damage.
+            if visit(key, value).is_break() || key.index.next() >= scan.range.end {
                 return Ok(());
             }
             entries.next();
@@ -277,8 +334,9 @@ impl Tables for RocksTables {
         entries.status().map_err(failure)
     }
 
-    fn open_segment(&self, last: EntryKey) -> Option<Arc<File>> {
-        self.segment_paths.open(&self.opened().ok()?.db, last)
+    fn open_segment(&self, family: EntryFamily, last: EntryKey) -> Option<Arc<SegmentReader>> {
+        self.segment_paths
+            .open(&self.opened().ok()?.db, family, last)
     }
 
     fn write(&self, changes: &[Change], durability: Durability) -> Result<(), TablesError> {
@@ -301,11 +359,22 @@ impl Tables for RocksTables {
         opened.db.write_opt(batch, &options).map_err(failure)
     }
 
+    fn flush(&self) -> Result<(), TablesError> {
+        let opened = self.opened()?;
+        for family in Family::ALL {
+            opened
+                .db
+                .flush_cf(&opened.family(family))
+                .map_err(failure)?;
+        }
+        Ok(())
+    }
+
     fn row(&self, family: RowFamily, key: &[u8]) -> Result<Option<Vec<u8>>, TablesError> {
         let opened = self.opened()?;
         opened
             .db
-            .get_cf(opened.family(row_family(family)), key)
+            .get_cf(&opened.family(row_family(family)), key)
             .map_err(failure)
     }
 
@@ -323,7 +392,7 @@ impl Tables for RocksTables {
         let opened = self.opened()?;
         opened
             .db
-            .iterator_cf_opt(opened.family(row_family(family)), options, mode)
+            .iterator_cf_opt(&opened.family(row_family(family)), options, mode)
             .take(count_max)
             .map(|row| {
                 row.map(|(key, value)| (key.into_vec(), value.into_vec()))
@@ -343,7 +412,7 @@ impl Tables for RocksTables {
         let opened = self.opened()?;
         let mut rows = opened
             .db
-            .raw_iterator_cf_opt(opened.family(row_family(family)), options);
+            .raw_iterator_cf_opt(&opened.family(row_family(family)), options);
         rows.seek_for_prev(key);
         let found = rows
             .item()
@@ -393,23 +462,25 @@ fn empty_directory(dir: &Path) -> Result<(), OpenTablesError> {
     emptied.map_err(|error| TablesError::Failed(Arc::new(error)).into())
 }
 
-fn refuse_newer_families(options: &Options, dir: &Path) -> Result<(), OpenTablesError> {
+/// The names of the existing families of shared segments. A family that this release does not know is an error.
+fn shared_families(options: &Options, dir: &Path) -> Result<Vec<String>, OpenTablesError> {
     if !dir.join("CURRENT").exists() {
-        return Ok(());
+        return Ok(Vec::new());
     }
-    let known: HashSet<&str> = Family::ALL
-        .iter()
-        .map(|family| family.name())
-        .chain(["default"])
-        .collect();
-    let present = DB::list_cf(options, dir).map_err(failure)?;
-    match present
-        .into_iter()
-        .find(|name| !known.contains(name.as_str()))
-    {
-        Some(unknown) => Err(OpenTablesError::NewerFormat(unknown)),
-        None => Ok(()),
+    let mut names = DB::list_cf(options, dir).map_err(failure)?;
+    names
+        .retain(|name| name != "default" && Family::ALL.iter().all(|family| family.name() != name));
+    match names.iter().find(|name| !keys::is_shared_family(name)) {
+        Some(unknown) => Err(OpenTablesError::NewerFormat(unknown.clone())),
+        None => Ok(names),
     }
+}
+
+fn descriptors(shared: &[String], cache: &Cache) -> Vec<ColumnFamilyDescriptor> {
+    let fixed = Family::ALL.map(|family| (family.name(), family));
+    let shared = shared.iter().map(|name| (name.as_str(), Family::Segments));
+    let describe = |(name, like)| ColumnFamilyDescriptor::new(name, options::family(like, cache));
+    fixed.into_iter().chain(shared).map(describe).collect()
 }
 
 /// Classifies the errors of RocksDB by the required reaction. The binding reports them only as text.

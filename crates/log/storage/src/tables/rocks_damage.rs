@@ -1,7 +1,7 @@
 //! Opens a database with a damaged or missing segment, or after a power failure during a write.
 //!
 //! RocksDB checks its files when it opens, and refuses the whole database because of one file. A segment affects
-//! only one group, so it is abandoned here. Its group then lacks entries, which is detected and reported, and the
+//! only some groups, so it is abandoned here. They then lack entries, which is detected and reported, and the
 //! other groups continue. Any other file affects all groups and is never abandoned.
 //!
 //! To read the list of files, the database is opened once without its strict checks. These checks also protect its
@@ -17,9 +17,12 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use rocksdb::{ColumnFamilyDescriptor, DB, Options};
+use rocksdb::{ColumnFamilyDescriptor, DBWithThreadMode, MultiThreaded, Options};
 
-use crate::tables::keys::Family;
+use crate::tables::keys::{self, Family};
+
+/// In this mode, column families can be created while the database is in use.
+pub(super) type DB = DBWithThreadMode<MultiThreaded>;
 
 /// A write-ahead log consists of blocks. No record extends into the next block.
 const BLOCK_BYTES: usize = 32 << 10;
@@ -68,7 +71,8 @@ pub(crate) fn open(
 fn give_up(db: &DB, name: &str, reason: &rocksdb::Error) -> Result<bool, rocksdb::Error> {
     let files = db.live_files()?;
     let file = files.into_iter().find(|file| {
-        file.column_family_name == Family::Segments.name()
+        let family = &file.column_family_name;
+        (family == Family::Segments.name() || keys::is_shared_family(family))
             && file.name.trim_start_matches('/') == name
     });
     let Some(file) = file else {
@@ -77,12 +81,12 @@ fn give_up(db: &DB, name: &str, reason: &rocksdb::Error) -> Result<bool, rocksdb
     let (Some(first), Some(last)) = (file.start_key, file.end_key) else {
         return Ok(false);
     };
-    let Some(segments) = db.cf_handle(Family::Segments.name()) else {
+    let Some(segments) = db.cf_handle(&file.column_family_name) else {
         return Ok(false);
     };
-    tracing::error!(file = name, %reason, "removed a damaged segment; its replica must be rebuilt");
+    tracing::error!(file = name, %reason, "removed a damaged segment; its replicas must be rebuilt");
     // The keys of this segment overlap with no other segment.
-    db.delete_file_in_range_cf(segments, first, last)?;
+    db.delete_file_in_range_cf(&segments, first, last)?;
     Ok(true)
 }
 

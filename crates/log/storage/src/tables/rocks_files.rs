@@ -2,66 +2,87 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_types::{LogIndex, RaftGroupId};
 use parking_lot::Mutex;
-use rocksdb::DB;
+use rocksdb::LiveFile;
 
-use crate::tables::keys::{EntryKey, Family};
-use crate::tables::segment_reader;
+use crate::tables::EntryFamily;
+use crate::tables::keys::{self, EntryKey, Family, SegmentId};
+use crate::tables::rocks_damage::DB;
+use crate::tables::segment_reader::SegmentReader;
 
 /// Listing the files takes time in proportion to their number, so it is repeated after one miss for this many files.
 const FILES_PER_MISS: usize = 64;
 /// The kernel reads ahead for each open file. The longer a replay keeps its file, the larger and cheaper these reads become.
 const OPEN_FILES_MAX: usize = 32;
 
-/// The file of each segment, by its last key. New segments can be missing.
+/// The file of each segment. New segments can be missing.
 #[derive(Default)]
-pub(crate) struct SegmentPaths(Mutex<Known>);
+pub(crate) struct SegmentPaths(Mutex<PathCache>);
 
 #[derive(Default)]
-struct Known {
-    paths: BTreeMap<EntryKey, PathBuf>,
+struct PathCache {
+    paths: BTreeMap<SegmentName, PathBuf>,
     misses: usize,
     /// The newest one is the last.
-    open: VecDeque<(EntryKey, Arc<File>)>,
+    open: VecDeque<(SegmentName, Arc<SegmentReader>)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum SegmentName {
+    EndingWith(EntryKey),
+    Shared(SegmentId),
 }
 
 impl SegmentPaths {
-    pub(crate) fn open(&self, db: &DB, last: EntryKey) -> Option<Arc<File>> {
+    pub(crate) fn open(
+        &self,
+        db: &DB,
+        family: EntryFamily,
+        last: EntryKey,
+    ) -> Option<Arc<SegmentReader>> {
+        let name = match family {
+            EntryFamily::Segments => SegmentName::EndingWith(last),
+            EntryFamily::Shared(id) => SegmentName::Shared(id),
+            EntryFamily::Leftovers => return None,
+        };
         // The lock is held throughout, so that nothing brings back what `forget` has removed.
-        let mut known = self.0.lock();
-        if let Some((_, file)) = known.open.iter().find(|(key, _)| *key == last) {
-            return Some(Arc::clone(file));
+        let mut cache = self.0.lock();
+        if let Some((_, reader)) = cache.open.iter().find(|(open, _)| *open == name) {
+            return Some(Arc::clone(reader));
         }
-        let path = known.find(db, last)?;
+        let path = cache.find(db, name)?;
         let opened = File::open(&path).inspect_err(|error| {
             tracing::debug!(path = %path.display(), %error, "cannot open the file of a segment");
-            known.paths.remove(&last);
+            cache.paths.remove(&name);
         });
-        let file = Arc::new(opened.ok()?);
-        segment_reader::expect_replay(&file);
-        if known.open.len() == OPEN_FILES_MAX {
-            known.open.pop_front();
+        let reader = Arc::new(SegmentReader::new(opened.ok()?, family));
+        if cache.open.len() == OPEN_FILES_MAX {
+            cache.open.pop_front();
         }
-        known.open.push_back((last, Arc::clone(&file)));
-        Some(file)
+        cache.open.push_back((name, Arc::clone(&reader)));
+        Some(reader)
     }
 
     /// Called after segments were dropped. Their files can remain for a while, and a later life of the group has the same keys.
     pub(crate) fn forget(&self, group: RaftGroupId, last: LogIndex) {
-        let keys = EntryKey::new(group, LogIndex::new(0))..=EntryKey::new(group, last);
-        let mut known = self.0.lock();
-        known.open.retain(|(key, _)| !keys.contains(key));
-        known.paths.extract_if(keys, |_, _| true).for_each(drop);
+        let name = |index| SegmentName::EndingWith(EntryKey::new(group, index));
+        self.0.lock().forget(name(LogIndex::new(0))..=name(last));
+    }
+
+    pub(crate) fn forget_shared(&self, id: SegmentId) {
+        let name = SegmentName::Shared(id);
+        self.0.lock().forget(name..=name);
     }
 }
 
-impl Known {
-    fn find(&mut self, db: &DB, last: EntryKey) -> Option<PathBuf> {
-        if let Some(path) = self.paths.get(&last) {
+impl PathCache {
+    fn find(&mut self, db: &DB, name: SegmentName) -> Option<PathBuf> {
+        if let Some(path) = self.paths.get(&name) {
             return Some(path.clone());
         }
         self.misses += 1;
@@ -69,14 +90,28 @@ impl Known {
             return None;
         }
         self.misses = 0;
-        let files = db.live_files().ok()?.into_iter();
-        let segments = files.filter(|file| file.column_family_name == Family::Segments.name());
-        self.paths = segments
-            .filter_map(|file| {
-                let key = EntryKey::decode(file.end_key.as_deref()?)?;
-                Some((key, db.path().join(file.name.trim_start_matches('/'))))
-            })
-            .collect();
-        self.paths.get(&last).cloned()
+        let files = db.live_files().ok()?;
+        let path = |file: &LiveFile| db.path().join(file.name.trim_start_matches('/'));
+        let segments = files
+            .iter()
+            .filter_map(|file| Some((name_of(file)?, path(file))));
+        self.paths = segments.collect();
+        self.paths.get(&name).cloned()
+    }
+
+    fn forget(&mut self, names: RangeInclusive<SegmentName>) {
+        self.open.retain(|(name, _)| !names.contains(name));
+        self.paths.extract_if(names, |_, _| true).for_each(drop);
+    }
+}
+
+fn name_of(file: &LiveFile) -> Option<SegmentName> {
+    let last = file.end_key.as_deref()?;
+    if file.column_family_name == Family::Segments.name() {
+        EntryKey::decode(last).map(SegmentName::EndingWith)
+    } else if keys::is_shared_family(&file.column_family_name) {
+        SegmentId::of_key(last).map(SegmentName::Shared)
+    } else {
+        None
     }
 }

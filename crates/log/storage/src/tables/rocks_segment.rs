@@ -7,13 +7,13 @@ use rocksdb::{Options, SstFileWriter};
 
 use crate::tables::keys::EntryKey;
 use crate::tables::rocks::{OpenedGuard, failure};
-use crate::tables::{SegmentFile, SegmentWriter, TablesError};
+use crate::tables::{EntryFamily, SegmentWriter, TablesError};
 
 pub(crate) struct RocksSegment<'a> {
     opened: OpenedGuard<'a>,
     writer: SstFileWriter<'a>,
     file: TemporaryFile,
-    segment: SegmentFile,
+    family: EntryFamily,
 }
 
 impl<'a> RocksSegment<'a> {
@@ -21,38 +21,32 @@ impl<'a> RocksSegment<'a> {
         opened: OpenedGuard<'a>,
         options: &'a Options,
         path: PathBuf,
-        first: EntryKey,
+        family: EntryFamily,
     ) -> Result<Self, TablesError> {
         let file = TemporaryFile(path);
         let writer = SstFileWriter::create(options);
         writer.open(&file.0).map_err(failure)?;
-        let segment = SegmentFile {
-            first,
-            last: first.index,
-            bytes: 0,
-        };
         Ok(Self {
             opened,
             writer,
             file,
-            segment,
+            family,
         })
     }
 }
 
 impl SegmentWriter for RocksSegment<'_> {
     fn put(&mut self, key: EntryKey, value: &[u8]) -> Result<(), TablesError> {
-        self.writer.put(key.encode(), value).map_err(failure)?;
-        self.segment.last = key.index;
-        Ok(())
+        self.writer
+            .put(self.family.stored_key(key), value)
+            .map_err(failure)
     }
 
-    fn ingest(mut self: Box<Self>) -> Result<SegmentFile, TablesError> {
+    fn ingest(mut self: Box<Self>) -> Result<u64, TablesError> {
         // `finish` and the ingestion both sync the file. The ingestion also syncs its directory entry.
         self.writer.finish().map_err(failure)?;
-        self.segment.bytes = self.writer.file_size();
-        self.opened.ingest(&self.file.0)?;
-        Ok(self.segment)
+        self.opened.ingest(self.family, &self.file.0)?;
+        Ok(self.writer.file_size())
     }
 }
 

@@ -1,5 +1,7 @@
 //! The values of the rows in [`keys`](super::keys). Each value begins with its version.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use flotilla_pages::crc32c_append;
 use flotilla_types::{ClusterId, Incarnation, Lineage, LogId, LogIndex, NodeId, RaftGroupId, Term};
@@ -10,12 +12,12 @@ use crate::life::Life;
 use crate::located::EntryHead;
 use crate::tables::keys::EntryKey;
 
-/// The version of the data directory that this program writes. It is the only one that it reads, because no older
-/// one was released. Since version 2 a group can be reset: the journal contains frames 8 and 9, and the tables
-/// contain lives. Since version 3 an identity may have several starts.
+/// The version of a data directory up to format level 3. No older one was released.
 pub(crate) const FORMAT_VERSION: u32 = 4;
+/// The version of a data directory that may have shared segments.
+pub(crate) const SHARED_FORMAT_VERSION: u32 = 5;
 
-const VERSION: u8 = 1;
+pub(super) const VERSION: u8 = 1;
 
 /// A value that this program cannot have written: it is damaged or comes from a newer version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -168,6 +170,18 @@ pub(crate) fn decode_life(value: &[u8]) -> Result<Life, ValueError> {
     Ok(life)
 }
 
+/// version u8 · seconds u64
+pub(crate) fn encode_age(age: Duration) -> Vec<u8> {
+    [&[VERSION][..], &age.as_secs().to_be_bytes()].concat()
+}
+
+pub(crate) fn decode_age(value: &[u8]) -> Result<Duration, ValueError> {
+    let mut fields = Fields::of(value)?;
+    let age = Duration::from_secs(fields.u64()?);
+    fields.end()?;
+    Ok(age)
+}
+
 /// A complete run of entries of a group in `leftovers`. The first index is in the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LeftoverRun {
@@ -190,11 +204,7 @@ impl LeftoverRun {
         let mut fields = Fields::of(value)?;
         let last = LogIndex::new(fields.u64()?);
         let bytes = fields.u64()?;
-        let closed = match fields.take()? {
-            [0] => false,
-            [1] => true,
-            [other] => return Err(ValueError::Variant(other)),
-        };
+        let closed = fields.bool()?;
         let run = Self {
             last,
             bytes,
@@ -260,13 +270,13 @@ impl ScrubPosition {
 }
 
 /// Reads fields of a fixed size from the front of a value.
-struct Fields<'a> {
+pub(super) struct Fields<'a> {
     rest: &'a [u8],
     length: usize,
 }
 
 impl<'a> Fields<'a> {
-    fn of(value: &'a [u8]) -> Result<Self, ValueError> {
+    pub(super) fn of(value: &'a [u8]) -> Result<Self, ValueError> {
         match value.split_first() {
             Some((&VERSION, rest)) => Ok(Self {
                 rest,
@@ -277,7 +287,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    fn take<const N: usize>(&mut self) -> Result<[u8; N], ValueError> {
+    pub(super) fn take<const N: usize>(&mut self) -> Result<[u8; N], ValueError> {
         let (field, rest) = self
             .rest
             .split_first_chunk::<N>()
@@ -286,11 +296,19 @@ impl<'a> Fields<'a> {
         Ok(*field)
     }
 
-    fn u64(&mut self) -> Result<u64, ValueError> {
+    pub(super) fn u64(&mut self) -> Result<u64, ValueError> {
         self.take().map(u64::from_be_bytes)
     }
 
-    fn end(&self) -> Result<(), ValueError> {
+    pub(super) fn bool(&mut self) -> Result<bool, ValueError> {
+        match self.take()? {
+            [0] => Ok(false),
+            [1] => Ok(true),
+            [other] => Err(ValueError::Variant(other)),
+        }
+    }
+
+    pub(super) fn end(&self) -> Result<(), ValueError> {
         if self.rest.is_empty() {
             Ok(())
         } else {

@@ -3,7 +3,6 @@
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
-use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_types::{LogIndex, RaftGroupId};
@@ -111,35 +110,6 @@ fn quiet_groups_share_files_when_the_journal_is_full() {
 }
 
 #[test]
-fn leftovers_that_have_grown_become_a_segment() {
-    on_both(|mut rig| {
-        rig.config.segment_bytes_min = 32 << 10;
-        rig.reopen();
-        // Group 1 grows slowly. Group 2 fills the journal, so that group 1 must release entries.
-        let mut filled = 1;
-        for round in 0..10_u64 {
-            rig.append(1, round * 2 + 1..round * 2 + 3, 1_000);
-            rig.seal(1, &[20]);
-            rig.append(2, filled..filled + 10, 10_000);
-            filled += 10;
-            rig.group(2).allow_sealing(index(1), &[]);
-            rig.pass(Duration::from_secs(2));
-            rig.settle();
-        }
-        let segments = rig.storage().engine.tables.segments().unwrap();
-        let ranges: Vec<_> = segments
-            .iter()
-            .filter(|file| file.first.group == RaftGroupId::new(1))
-            .map(|file| (file.first.index.get(), file.last.get()))
-            .collect();
-        assert_eq!(ranges, [(1, 20)], "{:?}", rig.storage().usage());
-        rig.assert_holds(1, &entries(1, 1..21, 1_000));
-        rig.reopen();
-        rig.assert_holds(1, &entries(1, 1..21, 1_000));
-    });
-}
-
-#[test]
 fn space_of_purged_leftovers_is_freed() {
     on_both(|mut rig| {
         rig.config.segment_bytes_min = 32 << 10;
@@ -153,6 +123,7 @@ fn space_of_purged_leftovers_is_freed() {
         for group in 1..40 {
             rig.durably(|done| rig.group(group).purge_to(log_id(1, 32), done));
         }
+        rig.run_for(10);
         let after = rig.storage().usage().leftover_bytes;
         assert!(after < 20_000, "{after} bytes of {before} are left");
         match &rig.world {

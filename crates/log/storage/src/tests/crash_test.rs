@@ -3,19 +3,17 @@
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use flotilla_types::RaftGroupId;
-
 use super::model::{Model, Step};
 use super::rig::Rig;
 use crate::disk::{CrashStyle, Fault};
 
-/// A run with all operations: large runs, small ones under pressure, boundaries, leftovers that grow into a
-/// segment, purges of sealed and of absent entries, a removal, resets of groups with segments, with leftovers, with
+/// A run with all operations: large runs, small ones under pressure, boundaries, an upgrade, rewriting and
+/// erasure, purges of sealed and of absent entries, a removal, resets of groups with segments, with leftovers, with
 /// nothing but a purge point, and of one that was reset just now.
 fn life() -> Vec<Step> {
     let work = Step::Work { turns: 3 };
     let mut steps = Vec::new();
-    for round in 0..20 {
+    for round in 0..24 {
         steps.extend([
             append(1, 12, 3_000),
             append(2, 2, 1_300),
@@ -40,6 +38,9 @@ fn life() -> Vec<Step> {
             7 => steps.push(purge(2, -3)),
             8 => steps.extend([Step::Reset { group: 3 }, append(3, 2, 700)]),
             9 => steps.extend(reset_in_mid_air()),
+            14 => steps.push(Step::Upgrade),
+            13 | 17 | 20 => steps.extend([purge(1, -15), purge(2, -5)]),
+            16 => steps.push(Step::Reset { group: 3 }),
             _ => {}
         }
         steps.push(Step::Work { turns: 12 });
@@ -93,6 +94,7 @@ fn rig() -> Rig {
     rig.config.segment_bytes_min = 16 << 10;
     rig.config.segment_bytes_target = 32 << 10;
     rig.config.journal_bytes_max = 256 << 10;
+    rig.config.erase_within = std::time::Duration::from_secs(10);
     rig.open().unwrap();
     rig
 }
@@ -121,21 +123,22 @@ fn scripted_run_covers_every_operation() {
     let mut rig = rig();
     let mut model = Model::new();
     model.watch(&rig);
-    assert!(model.run(&rig, &life()));
+    let steps = life();
+    let upgrade = steps.iter().position(|step| matches!(step, Step::Upgrade));
+    let (before, after) = steps.split_at(upgrade.unwrap());
+    assert!(model.run(&rig, before));
+    let old = rig.storage().usage();
+    assert!(old.segment_count > 0 && old.leftover_bytes > 0, "{old:?}");
+    assert!(model.run(&rig, after));
     rig.settle();
     let usage = rig.storage().usage();
     assert!(
-        usage.segment_count > 4 && usage.leftover_bytes > 0,
+        usage.segment_count > 2 && usage.rewritten_bytes > old.rewritten_bytes,
         "{usage:?}"
     );
     assert!(
         usage.journal_bytes < usage.journal_bytes_written / 2,
         "files were released: {usage:?}"
-    );
-    let resealed = rig.tables().segment_ranges(RaftGroupId::new(2));
-    assert!(
-        !resealed.is_empty(),
-        "leftovers became a segment: {usage:?}"
     );
     let model = model.crash(&mut rig, CrashStyle::Unsynced, 0);
     rig.settle();
@@ -222,7 +225,8 @@ fn random_step(random: &mut StdRng) -> Step {
             unapplied: random.random_range(0..6),
             boundary: random.random_bool(0.3),
         },
-        78..80 => Step::Wait,
+        78..84 => Step::Wait,
+        84..85 => Step::Upgrade,
         _ => Step::Work {
             turns: random.random_range(1..12),
         },

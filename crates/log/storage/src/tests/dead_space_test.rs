@@ -1,38 +1,103 @@
-//! The space of deleted entries in shared files is reported.
+//! The space of deleted entries in shared files is reported, and given back.
 
-use std::time::Duration;
+use flotilla_types::{LogIndex, RaftGroupId};
 
-use flotilla_types::RaftGroupId;
+use super::rig::{Rig, World, entries};
+use crate::tables::keys::EntryKey;
+use crate::tables::values::StoredEntry;
 
-use super::rig::{Rig, World};
-use crate::DeadSpace;
+/// Groups 1 to 30, with 16 entries each. Without shared segments, all runs become leftovers.
+fn fill(mut rig: Rig) -> Rig {
+    rig.config.segment_bytes_min = 32 << 10;
+    rig.reopen();
+    rig.trickle(1..31, 1..17, 1_500);
+    rig
+}
 
-fn measure(rig: &Rig) -> DeadSpace {
-    rig.pass(Duration::from_secs(2));
-    rig.settle();
-    rig.storage().dead_space()
+fn file_bytes(rig: &Rig) -> u64 {
+    let files = std::fs::read_dir(rig.config.data_dir.join("tables")).unwrap();
+    let paths = files.map(|file| file.unwrap().path());
+    let data = paths.filter(|path| {
+        path.extension()
+            .is_some_and(|end| end == "sst" || end == "blob")
+    });
+    data.map(|path| path.metadata().unwrap().len()).sum()
 }
 
 #[test]
-fn removed_groups_count_as_dead_space_while_another_group_keeps_their_files() {
-    let mut rig = Rig::new(World::real());
-    rig.config.segment_bytes_min = 32 << 10;
-    rig.reopen();
-    for index in 1..9 {
-        for group in 1..31 {
-            rig.append(group, index..index + 1, 3_000);
-            rig.seal(group, &[]);
+fn space_of_removed_groups_returns_although_others_share_their_files() {
+    for rig in [
+        Rig::new(World::real()),
+        Rig::new(World::real()).with_shared_segments(),
+    ] {
+        let mut rig = fill(rig);
+        rig.run_for(20);
+        let full = file_bytes(&rig);
+        assert!(full > 400_000, "{full}");
+        assert!(rig.storage().dead_space().dead_bytes < full / 5);
+
+        rig.remove((1..31).filter(|group| group % 5 != 0));
+        rig.run_for(1);
+        assert!(rig.storage().dead_space().dead_bytes > full / 2);
+        rig.reopen();
+        rig.run_for(60);
+        assert!(
+            file_bytes(&rig) < full / 3,
+            "{} of {full}",
+            file_bytes(&rig)
+        );
+        assert!(rig.storage().dead_space().dead_bytes < full / 10);
+        rig.reopen();
+        for group in (5..31).step_by(5) {
+            rig.assert_holds(group, &entries(group, 1..17, 1_500));
         }
     }
-    let before = measure(&rig);
-    assert!(before.live_bytes > 300_000, "{before:?}");
-    assert!(before.dead_bytes < before.live_bytes / 5, "{before:?}");
+}
 
-    for group in (1..31).filter(|group| group % 5 != 0) {
-        rig.durably(|done| rig.storage().remove_group(RaftGroupId::new(group), done));
+#[test]
+fn damage_that_rewriting_meets_is_reported_and_the_space_returns_after_the_reset() {
+    for rig in [Rig::simulated(), Rig::simulated().with_shared_segments()] {
+        let mut rig = fill(rig);
+        rig.config.scrub_bytes_per_second = 0;
+        rig.config.erase_within = std::time::Duration::from_secs(60);
+        rig.reopen();
+        let damaged = RaftGroupId::new(5);
+        assert!(rig.tables().flip_bit(damaged, LogIndex::new(2), 999));
+        for group in 1..31 {
+            rig.durably(|done| rig.group(group).purge_to(super::rig::log_id(1, 1), done));
+        }
+        rig.run_for(70);
+        assert_eq!(rig.storage().damaged_groups(), [damaged]);
+        assert!(!rig.storage().erasure_delay().is_zero());
+        rig.assert_holds(4, &entries(4, 2..17, 1_500));
+
+        rig.durably(|done| rig.storage().reset_group(damaged, done));
+        rig.run_for(100);
+        assert!(rig.storage().erasure_delay().is_zero());
+        assert_eq!(rig.storage().dead_space().dead_bytes, 0);
     }
+}
+
+/// Goal: releases up to 0.3.0 copied grown leftovers into a segment, and a crash could leave both.
+#[test]
+fn leftovers_that_are_also_in_a_segment_are_deleted_at_a_start() {
+    let mut rig = fill(Rig::simulated());
+    let group = RaftGroupId::new(3);
+    let last = rig.tables().leftover_indexes(group).pop_last().unwrap();
+    let tables = &rig.storage().engine.tables;
+    let mut segment = tables
+        .begin_segment(EntryKey::new(group, LogIndex::new(1)))
+        .unwrap();
+    let mut value = Vec::new();
+    for entry in entries(3, 1..last.next().get(), 1_500) {
+        StoredEntry::encode(group, &entry, &mut value);
+        segment
+            .put(EntryKey::new(group, entry.id.index), &value)
+            .unwrap();
+    }
+    segment.ingest().unwrap();
     rig.reopen();
-    let after = measure(&rig);
-    assert!(after.dead_bytes > before.live_bytes / 2, "{after:?}");
-    assert!(after.live_bytes < before.live_bytes / 2, "{after:?}");
+    rig.settle();
+    assert!(rig.tables().leftover_indexes(group).is_empty());
+    rig.assert_holds(3, &entries(3, 1..17, 1_500));
 }

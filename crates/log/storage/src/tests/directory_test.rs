@@ -107,7 +107,7 @@ fn one_directory_is_opened_once_at_a_time() {
 #[test]
 fn a_directory_of_a_newer_version_is_refused() {
     on_both(|mut rig| {
-        let newer = values::encode_format_version(values::FORMAT_VERSION + 1);
+        let newer = values::encode_format_version(values::SHARED_FORMAT_VERSION + 1);
         let change = Change::Put(RowFamily::System, keys::format_version(), newer);
         rig.storage()
             .engine

@@ -1,35 +1,11 @@
 //! The behaviour of a store on an almost full or full disk. It frees space that it does not need, and deletions
 //! succeed.
 
-use std::time::Duration;
-
 use bytes::Bytes;
-use flotilla_types::RaftGroupId;
 
 use super::rig::{Rig, entries};
 use crate::disk::Disk;
 use crate::group::Row;
-
-/// Leaves this much free space on the disk of the rig.
-fn leave(rig: &Rig, free: u64) {
-    let capacity = 1 << 40;
-    rig.disk().set_capacity(Some(capacity));
-    let left = rig.disk().free_bytes(&rig.config.data_dir).unwrap();
-    rig.disk().set_capacity(Some(capacity - left + free));
-}
-
-/// Runs until the free space is checked again.
-fn pass(rig: &Rig, seconds: u64) {
-    for _ in 0..seconds {
-        rig.pass(Duration::from_secs(1));
-        rig.settle();
-    }
-}
-
-fn remove(rig: &Rig, group: u32) {
-    let group = RaftGroupId::new(group);
-    rig.durably(|done| rig.storage().remove_group(group, done));
-}
 
 fn spare_files(rig: &Rig) -> usize {
     rig.storage().engine.journal.spare_files()
@@ -43,16 +19,16 @@ fn spare_files_are_released_when_space_is_needed() {
         for first in (1..201).step_by(10) {
             rig.append(7, first..first + 10, 1_000);
         }
-        remove(&rig, 7);
-        pass(&rig, 2);
+        rig.remove([7]);
+        rig.run_for(2);
         assert!(spare_files(&rig) >= 3, "{}", spare_files(&rig));
         if is_short {
-            leave(&rig, 10_000);
-            pass(&rig, 1);
+            rig.leave_free(10_000);
+            rig.run_for(1);
             assert!(rig.storage().accepts_writes());
             assert!(spare_files(&rig) < 3);
         } else {
-            pass(&rig, 25);
+            rig.run_for(25);
             assert_eq!(spare_files(&rig), 2);
         }
         rig.append(8, 1..51, 1_000);
@@ -66,7 +42,7 @@ fn with_ballast() -> Rig {
     rig.close();
     rig.config.disk_reserve_bytes = 6 << 20;
     rig.open().unwrap();
-    pass(&rig, 1);
+    rig.run_for(1);
     rig
 }
 
@@ -76,20 +52,20 @@ fn a_group_is_removed_on_a_full_disk_and_the_next_start_has_room() {
     rig.append(7, 1..101, 1_000);
     rig.seal(7, &[100]);
     assert!(rig.storage().usage().segment_count > 0);
-    leave(&rig, 0);
+    rig.leave_free(0);
     let rows = vec![Row::Put {
         key: b"k".to_vec(),
         value: Bytes::from_static(b"v"),
     }];
     rig.append(8, 1..2, 10);
     rig.durably(|done| rig.group(8).write_rows(None, rows, Some(done)));
-    remove(&rig, 7);
-    pass(&rig, 1);
+    rig.remove([7]);
+    rig.run_for(1);
     assert_eq!(rig.storage().usage().segment_count, 0);
     rig.disk().set_capacity(None);
-    pass(&rig, 1);
+    rig.run_for(1);
 
-    leave(&rig, 0);
+    rig.leave_free(0);
     rig.reopen();
     let free = rig.disk().free_bytes(&rig.config.data_dir).unwrap();
     assert!(free >= 1 << 20, "{free}");
@@ -101,13 +77,13 @@ fn journal_files_are_released_even_if_nothing_can_be_sealed() {
     let rig = Rig::simulated();
     rig.append(7, 1..401, 1_000);
     rig.append(8, 1..101, 1_000);
-    leave(&rig, 0);
+    rig.leave_free(0);
     rig.seal(8, &[100]);
     assert_eq!(rig.storage().usage().segment_count, 0);
     assert!(rig.storage().sealing_trouble().is_some());
     let last = rig.group(7).bounds().last.unwrap();
     rig.durably(|done| rig.group(7).purge_to(last, done));
-    pass(&rig, 3);
+    rig.run_for(3);
     let journal_bytes = rig.storage().usage().journal_bytes;
     assert!(journal_bytes < 300_000, "{journal_bytes}");
     rig.assert_holds(8, &entries(8, 1..101, 1_000));
@@ -116,10 +92,10 @@ fn journal_files_are_released_even_if_nothing_can_be_sealed() {
 #[test]
 fn space_for_a_start_outlasts_that_of_the_running_store() {
     let rig = Rig::simulated();
-    pass(&rig, 2);
+    rig.run_for(2);
     let exists = |name| rig.disk().open(&rig.config.data_dir.join(name)).is_ok();
     assert!(exists("ballast"));
-    leave(&rig, 0);
+    rig.leave_free(0);
     assert!(!rig.storage().engine.space.finds_room_for(1 << 30));
     assert!(!exists("ballast"));
     assert!(exists("ballast-for-start"));

@@ -4,6 +4,7 @@ mod conformance_test;
 mod crash_test;
 mod dead_space_test;
 mod directory_test;
+mod erasure_test;
 mod fault_test;
 mod full_disk_test;
 mod model;
@@ -11,6 +12,7 @@ mod observed;
 #[cfg(target_os = "linux")]
 mod replay_test;
 mod reset_test;
+mod rewrite_test;
 pub(crate) mod rig;
 mod scrub_test;
 mod threads_test;

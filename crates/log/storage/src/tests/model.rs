@@ -58,6 +58,8 @@ pub(crate) enum Step {
         turns: usize,
     },
     Wait,
+    /// The cluster reaches format level 4.
+    Upgrade,
 }
 
 /// A submitted row: its group, and the number of log changes before it.
@@ -138,6 +140,7 @@ impl Model {
                 let stopped = || self.has_failed() || rig.tables().is_stopped();
                 let _ = (0..turns).any(|_| stopped() || !rig.storage().step());
             }
+            Step::Upgrade => rig.storage().enable_shared_segments(),
             Step::Wait => rig.pass(std::time::Duration::from_secs(2)),
             Step::Append {
                 group,

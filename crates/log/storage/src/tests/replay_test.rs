@@ -14,8 +14,8 @@ use crate::config::StorageConfig;
 use crate::entry::LogEntry;
 use crate::error::StorageError;
 use crate::lend::LentEntry;
+use crate::read::open_segment;
 use crate::tables::keys::EntryKey;
-use crate::tables::segment_reader::SegmentReader;
 
 const GROUP: u32 = 3;
 /// Entries that share a block, that fill one, and that can be lent.
@@ -23,6 +23,10 @@ const SIZES: [usize; 8] = [0, 300, 9_000, 40_000, 70_000, 150_000, 150_000, 5];
 const LARGE: usize = 150_000;
 
 fn rig() -> Rig {
+    rig_of_level_3().with_shared_segments()
+}
+
+fn rig_of_level_3() -> Rig {
     let world = World::real();
     let World::Real(directory) = &world else {
         unreachable!()
@@ -33,6 +37,7 @@ fn rig() -> Rig {
     config.journal_bytes_kept = 0;
     config.disk_reserve_bytes = 1 << 20;
     config.tail_cache_bytes = 0;
+    config.segment_bytes_target = 2 << 20;
     Rig::configured(world, config)
 }
 
@@ -107,18 +112,37 @@ fn receive(entry: LentEntry) -> Result<Vec<u8>, TransferError> {
 /// Goal: another version of RocksDB does not turn the direct reads off unnoticed.
 #[test]
 fn every_entry_of_a_segment_is_found_without_rocksdb() {
-    let rig = rig();
-    // The index shortens a key where the last byte of the log index overflows.
-    let entries = write(&rig, SIZES.into_iter().chain([33_000; 260]));
-    seal_all(&rig);
-    let file = File::open(segment_file(&rig)).unwrap();
-    let bytes = file.metadata().unwrap().len();
-    let segment = SegmentReader::open(file.into(), bytes).unwrap();
-    for (position, entry) in entries.iter().enumerate() {
-        let key = EntryKey::new(RaftGroupId::new(GROUP), entry.id.index);
-        let found = segment.read(key, 100_000).unwrap();
-        assert!(found == entries[position..][..found.len()], "at {position}");
+    for rig in [rig(), rig_of_level_3()] {
+        // The index shortens a key where the last byte of the log index overflows.
+        let entries = write(&rig, SIZES.into_iter().chain([33_000; 330]));
+        seal_all(&rig);
+        let engine = &rig.storage().engine;
+        let log = engine.sealed_log(RaftGroupId::new(GROUP)).unwrap();
+        for (position, entry) in entries.iter().enumerate() {
+            let piece = log.piece_at(entry.id.index).unwrap();
+            let segment = open_segment(engine, log.group, &piece).unwrap();
+            let key = EntryKey::new(log.group, entry.id.index);
+            let found = segment.read(key, piece.last, 100_000).unwrap();
+            assert!(found == entries[position..][..found.len()], "at {position}");
+        }
     }
+}
+
+#[test]
+fn lent_entry_arrives_whole_after_its_file_was_rewritten() {
+    let rig = rig();
+    let entries = write(&rig, [LARGE; 8]);
+    seal_all(&rig);
+    let old_file = segment_file(&rig);
+    let lent = rig.group(GROUP).lend(from(5), 1).unwrap().remove(0);
+    assert!(lent.rest.is_some());
+    rig.durably(|done| rig.group(GROUP).purge_to(entries[4].id, done));
+    rig.pass(rig.config.erase_within / 2);
+    rig.run_for(5);
+    assert!(!old_file.exists());
+    assert!(receive(lent).unwrap() == entries[5].payload);
+    let again = rig.group(GROUP).lend(from(5), 1).unwrap().remove(0);
+    assert!(receive(again).unwrap() == entries[5].payload);
 }
 
 #[test]
@@ -194,7 +218,7 @@ fn lent_journal_file_is_not_used_again() {
 /// Goal: a file that stays open for the next read neither keeps its space nor serves a later life of the group.
 #[test]
 fn reset_closes_the_segments_of_a_replay() {
-    let rig = rig();
+    let rig = rig_of_level_3();
     write(&rig, [LARGE; 8]);
     seal_all(&rig);
     let replay = || rig.group(GROUP).read_at_least(from(0), usize::MAX).unwrap();

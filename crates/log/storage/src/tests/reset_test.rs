@@ -17,7 +17,12 @@ use crate::tables::{RowFamily, keys};
 const GROUP: RaftGroupId = RaftGroupId::new(7);
 
 fn on_both(test: impl Fn(Rig)) {
-    World::both().into_iter().map(Rig::new).for_each(test);
+    World::both().into_iter().map(Rig::new).for_each(&test);
+    World::both()
+        .into_iter()
+        .map(Rig::new)
+        .map(Rig::with_shared_segments)
+        .for_each(test);
 }
 
 fn row(value: &str) -> Vec<Row> {
@@ -177,10 +182,10 @@ fn read_interrupted_by_a_reset_returns_only_the_new_log() {
 
 #[test]
 fn segment_in_progress_is_deleted_after_a_reset() {
-    for moment in [Moment::Ingest, Moment::Flush, Moment::Scan] {
+    for moment in [Moment::Ingest, Moment::Flush] {
         println!("{moment:?}");
         let mut rig = Rig::simulated();
-        // Smaller runs become leftovers. When they have grown, they are read again to seal them.
+        // Smaller runs become leftovers.
         rig.config.segment_bytes_min = match moment {
             Moment::Ingest => 4 << 10,
             Moment::Flush | Moment::Scan => 32 << 10,
@@ -343,34 +348,6 @@ fn a_group_that_misses_entries_at_a_start_is_reported_and_opens_after_a_reset() 
         rig.reopen();
         rig.assert_holds(7, &entries(7, 1..91, 1_000));
     }
-}
-
-#[test]
-fn damaged_leftovers_are_reported_when_they_are_sealed_again() {
-    let mut rig = Rig::simulated();
-    rig.config.segment_bytes_min = 32 << 10;
-    rig.reopen();
-    let heard = listen(&rig);
-    rig.append(7, 1..11, 1_000);
-    let mut filled = 1;
-    let mut press = |rig: &Rig| {
-        rig.append(2, filled..filled + 40, 10_000);
-        filled += 40;
-        rig.group(2).allow_sealing(LogIndex::new(1), &[]);
-        rig.pass(std::time::Duration::from_secs(2));
-        rig.settle();
-    };
-    rig.seal(7, &[]);
-    press(&rig);
-    assert!(
-        rig.tables().flip_bit(GROUP, LogIndex::new(4), 99),
-        "it is a leftover"
-    );
-    rig.append(7, 11..21, 1_000);
-    rig.seal(7, &[20]);
-    press(&rig);
-    assert_eq!(*heard.lock(), [7]);
-    assert_eq!(rig.tables().segment_ranges(GROUP), []);
 }
 
 /// A group with a missing segment.

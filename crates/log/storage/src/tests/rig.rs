@@ -112,6 +112,52 @@ impl Rig {
         Self::new(World::simulated())
     }
 
+    /// As at format level 4.
+    pub(crate) fn with_shared_segments(self) -> Self {
+        self.storage().enable_shared_segments();
+        self.settle();
+        self
+    }
+
+    /// Lets time pass, and does the work of each second.
+    pub(crate) fn run_for(&self, seconds: u64) {
+        for _ in 0..seconds {
+            self.pass(Duration::from_secs(1));
+            self.settle();
+        }
+    }
+
+    /// Appends and applies one entry for each group in turn, as many quiet partitions do.
+    pub(crate) fn trickle(
+        &self,
+        groups: std::ops::Range<u32>,
+        indexes: std::ops::Range<u64>,
+        bytes: usize,
+    ) {
+        for index in indexes {
+            for group in groups.clone() {
+                let log = self.group(group);
+                log.append(vec![entry(group, index, 1, bytes)], ignore_result());
+                log.allow_sealing(LogIndex::new(index), &[]);
+            }
+            self.run_for(1);
+        }
+    }
+
+    pub(crate) fn remove(&self, groups: impl IntoIterator<Item = u32>) {
+        for group in groups {
+            self.durably(|done| self.storage().remove_group(RaftGroupId::new(group), done));
+        }
+    }
+
+    /// Leaves this much free space on the simulated disk.
+    pub(crate) fn leave_free(&self, bytes: u64) {
+        let capacity = 1 << 40;
+        self.disk().set_capacity(Some(capacity));
+        let left = self.disk().free_bytes(&self.config.data_dir).unwrap();
+        self.disk().set_capacity(Some(capacity - left + bytes));
+    }
+
     pub(crate) fn storage(&self) -> &Storage {
         self.storage.as_ref().unwrap()
     }

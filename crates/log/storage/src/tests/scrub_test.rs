@@ -294,7 +294,10 @@ fn position_of(rig: &Rig, path: &Path, needle: &[u8]) -> Option<usize> {
 
 /// Fills journal files with entries that are not applied, so that all of them are needed.
 fn filled() -> Rig {
-    let rig = Rig::simulated();
+    let mut rig = Rig::simulated();
+    // An erasure would replace the files before the next pass.
+    rig.config.erase_within = 50 * rig.config.scrub_interval;
+    rig.reopen();
     for first in (1..101).step_by(5) {
         rig.append(7, first..first + 5, 1_000);
         if first == 11 {

@@ -114,6 +114,7 @@ fn read(log: &GroupLog) {
 fn readers_see_every_entry_while_it_moves_and_a_reopen_finds_them_all() {
     let dir = tempfile::tempdir().unwrap();
     let storage = Storage::open(config(dir.path()), Seams::real()).unwrap();
+    storage.enable_shared_segments();
     let log = |storage: &Storage, id| storage.group(RaftGroupId::new(id)).unwrap();
     scope(|scope| {
         for id in GROUPS {
@@ -205,6 +206,7 @@ fn watch(log: &GroupLog) {
 fn readers_never_mix_logs_across_a_reset_or_report_it_as_damage() {
     let dir = tempfile::tempdir().unwrap();
     let storage = Storage::open(config(dir.path()), Seams::real()).unwrap();
+    storage.enable_shared_segments();
     let log = |storage: &Storage, id| storage.group(RaftGroupId::new(id)).unwrap();
     scope(|scope| {
         for id in GROUPS {

@@ -376,6 +376,7 @@ fn storage(checked: &Checked, memory: &MemoryConfig) -> Result<StorageConfig, Co
         memtables_bytes: memory.memtables_bytes(defaults.memtables_bytes),
         open_files_max: u32::try_from(open_files_max).expect("invariant: its range is smaller"),
         scrub_bytes_per_second: checked.get(&settings::STORAGE_SCRUB_BYTES_PER_SECOND),
+        erase_within: Duration::from_millis(checked.get(&settings::STORAGE_ERASE_WITHIN_MS)),
         scrub_interval: Duration::from_millis(checked.get(&settings::STORAGE_SCRUB_INTERVAL_MS)),
     };
     config.validate()?;

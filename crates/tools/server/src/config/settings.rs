@@ -191,12 +191,17 @@ settings! {
          this cache and not from the disk. By default 64 MiB, or 1/16 of node.memory_bytes_max if that is less.";
     STORAGE_SEGMENT_BYTES_TARGET: Number = Number::bytes(16 << 10, GIB),
         "storage.segment_bytes_target", default Some(&"33554432"),
-        "Target size of a segment. Larger segments are faster to read sequentially. Retention deletes whole \
-         segments.";
+        "Target size of a segment. Larger segments are faster to read sequentially. A segment that partitions \
+         share has up to four times this size.";
     STORAGE_SEGMENT_BYTES_MIN: Number = Number::bytes(1, GIB), "storage.segment_bytes_min",
         default Some(&"1048576"),
         "Minimum size of a segment when the journal has reached its size limit. At most \
-         storage.segment_bytes_target. Smaller runs of records share a file with other partitions.";
+         storage.segment_bytes_target. Smaller runs of records share a file with other partitions. From format level 4 \
+         on, larger runs do so too, and runs below an eighth of this size are merged later.";
+    STORAGE_ERASE_WITHIN_MS: Number = Number::milliseconds(10_000, 365 * 24 * HOUR_MS),
+        "storage.erase_within_ms", default Some(&"86400000"),
+        "Running time of the node within which the last bytes of deleted records leave its files. Most of their space \
+         returns much earlier. A shorter time causes more rewriting.";
     STORAGE_DISK_RESERVE_BYTES: Number = Number::bytes(0, 1_024 * TIB),
         "storage.disk_reserve_bytes", default None,
         resolved |config| config.storage.disk_reserve_bytes,
