@@ -59,6 +59,8 @@ defects! {
     SnapshotOfLatest = "snapshot-of-latest",
     /// Entries are moved from the journal to segments before they are committed.
     SealUncommitted = "seal-uncommitted",
+    /// A rewritten segment replaces its sources without a stored list of its runs, so that a restart loses them.
+    RewriteUnlisted = "rewrite-unlisted",
     /// A member can commit offsets of a partition that has been reassigned.
     CommitUnfenced = "commit-unfenced",
     /// A late request ends the next transaction of its producer.
