@@ -1,5 +1,7 @@
 //! Problems with their remedies.
 
+use std::collections::BTreeMap;
+
 /// The codes of findings that cause many others, such as `archive-behind`.
 const CAUSES: [&str; 7] = [
     "peer-refused",
@@ -21,7 +23,7 @@ pub enum Severity {
     Note,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Finding {
     pub severity: Severity,
     /// Never changes its meaning.
@@ -40,7 +42,7 @@ pub struct Subject {
     pub name: String,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Remedy {
     pub advice: String,
     /// Empty if no command can do it.
@@ -65,6 +67,34 @@ impl Severity {
 }
 
 impl Finding {
+    /// Keeps the first `repeats_max` findings of each code and severity. One further finding counts the others.
+    pub fn abridge(findings: &[Self], repeats_max: usize) -> Vec<Self> {
+        let mut totals: BTreeMap<_, usize> = BTreeMap::new();
+        for finding in findings {
+            *totals.entry((finding.severity, finding.code)).or_default() += 1;
+        }
+        let mut counts: BTreeMap<_, usize> = BTreeMap::new();
+        let mut abridged = Vec::new();
+        for finding in findings {
+            let kind = (finding.severity, finding.code);
+            let excess = totals[&kind].saturating_sub(repeats_max);
+            let count = counts.entry(kind).or_default();
+            if *count < repeats_max || excess == 1 {
+                abridged.push(finding.clone());
+            } else if *count == repeats_max {
+                let summary = abridged.push_mut(Self {
+                    problem: format!("{excess} more findings of the kind {}", finding.code),
+                    subject: None,
+                    remedies: Vec::new(),
+                    ..*finding
+                });
+                summary.remedy("list all of them", "flotilla doctor -o json");
+            }
+            *count += 1;
+        }
+        abridged
+    }
+
     pub(crate) fn remedy(
         &mut self,
         advice: impl Into<String>,
@@ -120,6 +150,20 @@ impl Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn repeated_findings_are_counted_and_hide_no_others() {
+        let mut findings = Findings::default();
+        for (code, count) in [("group-stopped", 5_000), ("dead-letters", 3)] {
+            for number in 0..count {
+                findings.add(Severity::Warning, code, number.to_string());
+            }
+        }
+        let abridged = Finding::abridge(&findings.sorted(), 2);
+        let problems: Vec<_> = abridged.iter().map(|finding| &finding.problem).collect();
+        let more = "4998 more findings of the kind group-stopped";
+        assert_eq!(problems, ["0", "1", more, "0", "1", "2"]);
+    }
 
     #[test]
     fn causes_come_before_their_effects() {

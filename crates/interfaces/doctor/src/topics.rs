@@ -1,5 +1,6 @@
 //! Problems of partitions and of the consumer groups that read them.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -48,12 +49,11 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
             "flotilla cluster status",
         );
     }
-    for lag in survey
-        .lags
-        .iter()
-        .flatten()
-        .filter(|lag| lag.service().is_none())
-    {
+    let lags = survey.lags.iter().flatten();
+    let mut lags: Vec<_> = lags.filter(|lag| lag.service().is_none()).collect();
+    // An abridged list must show a group that has just stopped, rather than abandoned ones.
+    lags.sort_by_key(|lag| (lag.members == 0).then_some(Reverse(lag.committed_at)));
+    for lag in lags {
         findings.about("group", &lag.group, |findings| examine_group(findings, lag));
     }
 }

@@ -9,6 +9,9 @@ use crate::Output;
 use crate::error::CommandError;
 use crate::output::{OutputFormat, one_line};
 
+/// The text has this many findings of one kind, and JSON has all.
+const REPEATS_MAX: usize = 10;
+
 pub(super) fn list(
     findings: &[Finding],
     format: OutputFormat,
@@ -17,7 +20,7 @@ pub(super) fn list(
     if format == OutputFormat::Json {
         return output.json(&json!({ "findings": findings_json(findings) }));
     }
-    for finding in findings {
+    for finding in Finding::abridge(findings, REPEATS_MAX) {
         let severity = finding.severity.as_str().to_uppercase();
         output.line(format_args!("{severity:<9} {}", one_line(&finding.problem)))?;
         for Remedy { advice, command } in &finding.remedies {
