@@ -53,6 +53,8 @@ pub enum Command {
     Registry(RegistryArgs),
     /// Cost of monitoring with a thousand topics and groups: time and size of a scrape, and the produce rate
     Monitoring(MonitoringArgs),
+    /// Processor time of a node with abandoned consumer groups
+    IdleGroups(IdleGroupsArgs),
     /// Backup and restore of 3 GB on one node, compared with cp and sync
     Backup(BackupArgs),
     /// Throughput and latency of change capture from PostgreSQL, compared with pg_recvlogical and Debezium
@@ -195,6 +197,13 @@ pub struct PushArgs {
     /// Duration of the outage of an endpoint, in seconds [default: 600]
     #[arg(long, value_name = "SECONDS")]
     pub outage: Option<u64>,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+pub struct IdleGroupsArgs {
+    /// Number of groups [default: 20000]
+    #[arg(long, value_name = "N")]
+    pub groups: Option<u64>,
 }
 
 #[derive(Args, Clone, Debug, Default)]

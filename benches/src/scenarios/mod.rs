@@ -7,6 +7,7 @@ mod compaction;
 mod engine;
 mod failover;
 mod grow;
+mod idle_groups;
 mod leadership_move;
 mod monitoring;
 mod push;
@@ -55,6 +56,7 @@ pub async fn run(context: &Context, command: &Command) -> Result<Report> {
         Command::Scheduled(args) => scheduled::run(context, args).await,
         Command::Registry(args) => registry::run(context, args).await,
         Command::Monitoring(args) => monitoring::run(context, args).await,
+        Command::IdleGroups(args) => idle_groups::run(context, args).await,
         Command::Backup(args) => backup::run(context, args).await,
         Command::EngineRun(_) => {
             anyhow::bail!("this is no single scenario")

@@ -303,6 +303,8 @@ export interface components {
             /** Format: int32 */
             members: number;
             name?: string | null;
+            /** Format: int64 */
+            used_at_ms?: number | null;
         };
         GroupsBody: {
             groups: components["schemas"]["GroupLine"][];

@@ -53,7 +53,7 @@ pub(crate) const TRANSACTION_TIMEOUT_MS_DEFAULT: u32 = 60_000;
 pub(crate) const SINGLE_COMMIT_TIMEOUT_MS: u32 = 15_000;
 /// Maximum timeout of a transaction, in milliseconds, unless `broker.transaction_timeout_ms_max` sets another.
 pub(crate) const TRANSACTION_TIMEOUT_MS_MAX: u32 = 15 * 60 * 1_000;
-/// Time without use after which a transactional id is forgotten, in milliseconds.
+/// Default time without use after which a transactional id is forgotten, in milliseconds.
 pub(crate) const TRANSACTIONAL_ID_EXPIRY_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 
 /// Maximum number of assignment strategies of a member of a group with Kafka's classic protocol.

@@ -1,5 +1,6 @@
 //! Consumer groups and jobs.
 
+mod abandoned;
 mod consumer_groups;
 mod fenced_owners;
 mod fencing;

@@ -285,6 +285,17 @@ async fn consume_with_a_group_resumes_at_the_committed_offset() {
     assert_eq!(sorted(&again), ["ann:1", "ann:3", "bob:2", "cid:4"]);
 
     phase("delete");
+    assert!(listed["groups"][0]["used_at_ms"].is_i64(), "{listed}");
+    for group in ["audit", "reports"] {
+        let create = format!("group reset {group} --topic orders --to earliest --yes");
+        shell.output(&create, "").await;
+    }
+    let partly = shell.run("group delete audit missing reports", "").await;
+    assert_eq!(partly.code, Some(4), "{}", partly.stderr);
+    assert_eq!(
+        partly.stdout,
+        "deleted group audit\ndeleted group reports\n"
+    );
     shell.output("group delete billing", "").await;
     let gone = shell.run("group describe billing", "").await;
     assert_eq!(gone.code, Some(4), "{}", gone.stderr);

@@ -95,7 +95,7 @@ pub(crate) const fn refusal_message(refusal: KafkaRejection) -> Refusal {
     match refusal {
         KafkaRejection::FencedEpoch => Refusal::FencedEpoch,
         KafkaRejection::FencedInstance => Refusal::FencedInstance,
-        KafkaRejection::GroupFull => Refusal::GroupFull,
+        KafkaRejection::CoordinatorFull | KafkaRejection::GroupFull => Refusal::GroupFull,
         KafkaRejection::IllegalGeneration => Refusal::IllegalGeneration,
         KafkaRejection::InconsistentProtocol => Refusal::InconsistentProtocol,
         KafkaRejection::LateCommit => Refusal::LateCommit,

@@ -290,9 +290,16 @@ pub(crate) fn metadata_lags() -> ApiError {
     )
 }
 
+pub(crate) const TOO_MANY_GROUPS_ADVICE: &str = "delete unused groups, lower broker.group_expiry_ms, or set \
+    broker.group_expiry_policy to unconditional, which also lets groups with unread records expire";
+
+pub(crate) fn too_many_groups(group: GroupId) -> ApiError {
+    from_group_rejection(&GroupRejection::CoordinatorFull { group })
+}
+
 pub(crate) fn from_group_rejection(rejection: &GroupRejection) -> ApiError {
     let advice = match rejection {
-        GroupRejection::CoordinatorFull { .. } => "delete unused groups",
+        GroupRejection::CoordinatorFull { .. } => TOO_MANY_GROUPS_ADVICE,
         GroupRejection::GroupFull { .. } => "use several groups",
         GroupRejection::KafkaMembers { .. } => {
             "stop them, and the group continues at their offsets"

@@ -1,6 +1,7 @@
 //! Consumer groups in lists.
 
-use flotilla_client::GroupSummary;
+use flotilla_client::Timestamp;
+use flotilla_client::admin::ListedGroup;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -15,16 +16,24 @@ pub struct GroupLine {
     /// Version of the assignment of partitions. It increases with each rebalance.
     #[schema(minimum = 0)]
     generation: u64,
+    /// The last offset commit or change of the members, in milliseconds since 1970 UTC. Absent if it is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    used_at_ms: Option<i64>,
 }
 
-impl From<&(GroupSummary, String)> for GroupLine {
-    fn from(named: &(GroupSummary, String)) -> Self {
-        let (group, name) = named;
+impl From<&ListedGroup> for GroupLine {
+    fn from(listed: &ListedGroup) -> Self {
+        let ListedGroup {
+            summary: group,
+            name,
+            ..
+        } = listed;
         Self {
             group: group.group.to_string(),
             name: (name != group.group.as_str()).then(|| name.clone()),
             members: group.members,
             generation: group.generation.get(),
+            used_at_ms: listed.used_at.map(Timestamp::as_millis),
         }
     }
 }

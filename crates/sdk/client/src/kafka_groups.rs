@@ -48,7 +48,7 @@ impl KafkaGroups {
 
     /// The groups of all protocols.
     pub async fn list(&self) -> Result<Vec<GroupSummary>, ClientError> {
-        let request = ListGroupsRequest {};
+        let request = ListGroupsRequest::default();
         Ok(self
             .core
             .attempt_nth(0, CALL_TIMEOUT, request)

@@ -41,7 +41,7 @@ pub(crate) fn of_cluster(survey: &ClusterSurvey) -> String {
     add_lags(&text, survey);
     add_work(&text, survey);
     add_integrations(&text, survey);
-    let pairs = survey.lags.as_ref().map_or(0, Vec::len);
+    let pairs = survey.lags.as_ref().map_or(0, Vec::len) + survey.omitted_lags as usize;
     let omitted = [("topics", survey.topics.len()), ("groups", pairs)];
     let omitted = omitted.map(|(part, count)| ([part], number(count.saturating_sub(SERIES_MAX))));
     text.gauges(

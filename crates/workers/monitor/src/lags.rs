@@ -7,7 +7,7 @@ use flotilla_client::admin::GroupLag;
 
 /// Consumers that have crashed, or that assign their partitions themselves, leave a group without members. It counts as live
 /// for this long after its last offset commit.
-const LIVE_AFTER_COMMIT_MS: u64 = 24 * 60 * 60 * 1_000;
+pub(crate) const LIVE_AFTER_COMMIT_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Greater values are kept first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,7 +40,7 @@ pub(crate) fn most_relevant<'a>(
     count_max: usize,
 ) -> Vec<&'a GroupLag> {
     let mut lags: Vec<_> = lags.into_iter().collect();
-    lags.sort_by_key(|lag| Reverse(Activity::of(lag).priority(now)));
+    lags.sort_by_cached_key(|lag| Reverse(Activity::of(lag).priority(now)));
     lags.truncate(count_max);
     lags
 }

@@ -9,6 +9,8 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::exposition::SERIES_MAX;
+use crate::lags::LIVE_AFTER_COMMIT_MS;
 use crate::{exposition, history};
 
 const TICK: Duration = Duration::from_millis(250);
@@ -106,7 +108,10 @@ impl Monitor {
     /// The first survey of a leadership is only the base for the rates of the next step.
     async fn lead(&self, client: &Client, node: &impl MonitoredNode, survey_interval: Duration) {
         let (admin, mut leaders) = (client.admin(), HashMap::new());
-        let mut surveyor = admin.surveyor();
+        let live_for = Duration::from_millis(LIVE_AFTER_COMMIT_MS);
+        let mut surveyor = admin
+            .surveyor()
+            .limit_idle_groups(SERIES_MAX as u32, live_for);
         let (mut tried_at, mut last_step): (Option<Instant>, Option<(Instant, ClusterSurvey)>) =
             (None, None);
         let mut ticks = interval(TICK.min(survey_interval));

@@ -1,4 +1,4 @@
-//! Describes, lists and deletes consumer groups.
+//! Describes and deletes consumer groups.
 
 use std::collections::BTreeSet;
 
@@ -7,18 +7,14 @@ use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::{CoordinatorCommand, Group};
 use flotilla_types::GroupId;
-use tonic::Response;
 
-use super::kafka::summary;
 use super::membership::propose;
 use super::messages::{knows_committed_topics, member_messages, offset_messages};
 use super::service::GroupService;
 use super::topic_access::hidden;
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
-use crate::core::coordinators::{Listed, Listing};
 use crate::core::errors;
-use crate::core::node::Node;
 use crate::core::origin::Origin;
 
 impl Call for v1::GetCommittedOffsetsRequest {
@@ -175,35 +171,4 @@ pub(super) fn look<T>(
         Some(group) => Ok(at(group)),
         None => Err(errors::unknown_group(id)),
     })
-}
-
-impl Listing for v1::GroupSummary {
-    type Request = v1::ListGroupsRequest;
-    type Source = ();
-
-    fn led(_: &Node, _: &(), coordinator: &Coordinator) -> Option<Vec<Self>> {
-        Some(coordinator.look(|state| {
-            let groups = state.groups().map(|(id, group)| summary(id, group));
-            groups.collect()
-        }))
-    }
-
-    fn read(response: Response<v1::ListGroupsResponse>) -> Listed<Self> {
-        let response = response.into_inner();
-        Listed {
-            parts: response.groups,
-            coordinators: response.coordinators as usize,
-        }
-    }
-}
-
-/// By id.
-pub(super) fn list_message(listed: Listed<v1::GroupSummary>) -> v1::ListGroupsResponse {
-    let mut groups = listed.parts;
-    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
-    groups.dedup_by(|a, b| a.group_id == b.group_id);
-    v1::ListGroupsResponse {
-        groups,
-        coordinators: listed.coordinators as u32,
-    }
 }

@@ -7,6 +7,8 @@ mod commit;
 mod describe;
 mod inbox_members;
 mod kafka;
+mod lag_selection;
+mod list;
 mod membership;
 mod messages;
 mod pattern_rights;

@@ -41,6 +41,7 @@ impl LocalCall for v1::ListTransactionsRequest {
         let list = internal::ListTransactionsRequest {
             id_pattern: String::new(),
             older_than_ms: None,
+            skips_idle: !self.include_finished,
         };
         let listed = service.ask(list, &origin).await?;
         let now = service.node.now();

@@ -120,10 +120,7 @@ pub(super) async fn add_offsets(
     require_accepted(id, response.refusal())?;
     let (code, cause) = match response.group_refusal() {
         Refusal::None => return Ok(()),
-        Refusal::GroupFull => (
-            ErrorCode::GroupFull,
-            "the group or its coordinator has reached a limit",
-        ),
+        Refusal::GroupFull => (ErrorCode::GroupFull, "the group has reached a limit"),
         Refusal::UnknownMember if !is_member => (
             ErrorCode::GroupNotEmpty,
             "the group has members, and the caller is not one of them",

@@ -119,7 +119,7 @@ fn led_inboxes(node: &Node) -> Vec<Inbox> {
     for coordinator in coordinators_here(node).iter().filter(|one| one.is_leader()) {
         coordinator.look(|state| {
             let populated = state
-                .groups()
+                .groups_in_use()
                 .filter(|(_, group)| !group.members().is_empty());
             inboxes.extend(populated.filter_map(|(id, group)| {
                 Some(Inbox {

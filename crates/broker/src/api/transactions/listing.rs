@@ -48,8 +48,15 @@ impl LocalCall for internal::ListTransactionsRequest {
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         node.refuse_when_stopping()?;
-        let mut listed: Listed<internal::TransactionSummary> =
-            list_coordinated(node, service, &origin).await?;
+        let mut listed: Listed<internal::TransactionSummary> = if self.skips_idle {
+            let listed = list_coordinated::<Unfinished>(node, service, &origin).await?;
+            Listed {
+                parts: listed.parts.into_iter().map(|part| part.0).collect(),
+                coordinators: listed.coordinators,
+            }
+        } else {
+            list_coordinated(node, service, &origin).await?
+        };
         listed.parts.retain_mut(|one| {
             hide_participants(node, &origin, one);
             is_visible(node, &origin, one)
@@ -90,6 +97,40 @@ impl Listing for internal::TransactionSummary {
 
     fn read(response: Response<internal::ListTransactionsResponse>) -> Listed<Self> {
         Listed::read(response, |response| response.transactions)
+    }
+}
+
+/// An item of the list without idle ids, of which a cluster can have a million.
+struct Unfinished(internal::TransactionSummary);
+
+impl Listing for Unfinished {
+    type Request = internal::ListTransactionsRequest;
+    type Source = TransactionService;
+
+    fn request(_: &TransactionService) -> Self::Request {
+        internal::ListTransactionsRequest {
+            skips_idle: true,
+            ..Default::default()
+        }
+    }
+
+    fn led(
+        node: &Node,
+        service: &TransactionService,
+        coordinator: &Coordinator,
+    ) -> Option<Vec<Self>> {
+        let metadata = node.state();
+        Some(coordinator.look(|state| {
+            let ids = state.transactions().unfinished();
+            ids.map(|(id, known)| Self(summary(&metadata, &service.progress, id, known)))
+                .collect()
+        }))
+    }
+
+    fn read(response: Response<internal::ListTransactionsResponse>) -> Listed<Self> {
+        Listed::read(response, |response| {
+            response.transactions.into_iter().map(Self).collect()
+        })
     }
 }
 

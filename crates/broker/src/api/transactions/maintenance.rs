@@ -20,13 +20,12 @@ use super::markers::send_markers;
 use super::offsets::propose_for_group;
 use crate::core::coordinators::coordinators_here;
 use crate::core::origin::Origin;
-use crate::limits::TRANSACTIONAL_ID_EXPIRY_MS;
 
 const TICK: Duration = Duration::from_millis(250);
 /// Offsets that are pending for this long make their coordinator ask for the verdict.
 const PENDING_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval at which unused transactional ids are forgotten.
-const EXPIRY_INTERVAL: Duration = Duration::from_secs(10 * 60);
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout of one step, so that a coordinator without a majority does not delay the others.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 const PROPOSALS_IN_FLIGHT_MAX: usize = 128;
@@ -179,7 +178,7 @@ async fn resolve_offsets(service: &TransactionService) {
 fn find_pending(coordinator: &Coordinator) -> Vec<Pending> {
     let mut found = Vec::new();
     coordinator.look(|state| {
-        for (id, group) in state.groups() {
+        for (id, group) in state.groups_in_use() {
             let pending = group.pending_transactions().into_iter();
             found.extend(pending.map(|(number, producer)| (id.clone(), number, producer)));
         }
@@ -207,7 +206,7 @@ async fn forget_ids(service: &TransactionService) {
     loop {
         sleep(EXPIRY_INTERVAL).await;
         let now = service.node.deletion_time().get();
-        let before = now.minus_millis(TRANSACTIONAL_ID_EXPIRY_MS);
+        let before = now.minus_millis(service.node.config.transactional_id_expiry_ms);
         for coordinator in led_coordinators(service) {
             if coordinator.look(|state| state.transactions().has_idle(before)) {
                 let forget = TransactionCommand::Forget { before };

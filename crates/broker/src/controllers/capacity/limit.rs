@@ -1,5 +1,7 @@
 //! The limits that a cluster can grow into. `docs/growth.md` lists them.
 
+use crate::core::errors::TOO_MANY_GROUPS_ADVICE;
+
 pub(super) struct Limit {
     /// The label of the metric, and the subject of the condition. It never changes.
     pub(super) name: &'static str,
@@ -17,6 +19,12 @@ pub(super) const CONNECTOR_PROGRESS_BYTES: Limit = Limit {
     name: "connector_progress_bytes",
     unit: "bytes of progress",
     advice: "it remembers dropped tables and former topics, so replace it with a new connector",
+};
+
+pub(super) const CONSUMER_GROUPS: Limit = Limit {
+    name: "consumer_groups",
+    unit: "consumer groups",
+    advice: TOO_MANY_GROUPS_ADVICE,
 };
 
 pub(super) const GROUP_SETTINGS: Limit = Limit {
@@ -92,6 +100,12 @@ pub(super) const SERVICE_TYPES: Limit = Limit {
     advice: "delete unused ones with `flotilla service delete`",
 };
 
+pub(super) const SINGLE_COMMITS: Limit = Limit {
+    name: "single_commits",
+    unit: "recent transactions of one call",
+    advice: "use producers that keep their transactional ids",
+};
+
 pub(super) const SUBJECT_VERSIONS: Limit = Limit {
     name: "subject_versions",
     unit: "versions",
@@ -114,4 +128,10 @@ pub(super) const TOPIC_SCHEMA_VERSIONS: Limit = Limit {
     name: "topic_schema_versions",
     unit: "schema versions",
     advice: "upgrade all nodes if the limit is 100, or continue in a new topic with the schema registry",
+};
+
+pub(super) const TRANSACTIONAL_IDS: Limit = Limit {
+    name: "transactional_ids",
+    unit: "transactional ids",
+    advice: "let producers keep their ids, or lower broker.transactional_id_expiry_ms",
 };

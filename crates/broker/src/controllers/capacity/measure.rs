@@ -7,13 +7,15 @@ use flotilla_protocol::limits::SCHEDULED_PER_PARTITION_MAX;
 use flotilla_protocol::{InternalUse, SCHEDULED_TOPIC, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::limits::{
-    ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, COORDINATOR_INSTANCES_MAX, COORDINATOR_JOBS_MAX,
-    COORDINATOR_SERVICES_MAX, GROUPS_WITH_SETTINGS_MAX, KEYS_MAX, PRINCIPAL_SCHEMA_BYTES_MAX,
-    QUOTAS_MAX, RECOVERIES_MAX, SUBJECT_VERSIONS_MAX, TOPIC_SCHEMA_BYTES_MAX, WORK_MAX,
+    ACCESS_RULES_MAX, CLUSTER_SCHEMA_BYTES_MAX, COORDINATOR_GROUPS_MAX, COORDINATOR_INSTANCES_MAX,
+    COORDINATOR_JOBS_MAX, COORDINATOR_SERVICES_MAX, COORDINATOR_SINGLE_COMMITS_MAX,
+    COORDINATOR_TRANSACTIONAL_IDS_MAX, GROUPS_WITH_SETTINGS_MAX, KEYS_MAX,
+    PRINCIPAL_SCHEMA_BYTES_MAX, QUOTAS_MAX, RECOVERIES_MAX, SINGLE_COMMIT_EXPIRY_MS_MIN,
+    SUBJECT_VERSIONS_MAX, TOPIC_SCHEMA_BYTES_MAX, WORK_MAX,
 };
 use flotilla_state::metadata::{MetadataState, Topic};
-use flotilla_types::JobName;
 use flotilla_types::limits::RECORD_BYTES_MAX;
+use flotilla_types::{JobName, Timestamp};
 
 use super::limit;
 use super::usage::Usages;
@@ -42,7 +44,7 @@ pub(super) fn measure(api: &Api) -> Usages {
         .into_iter()
         .filter(Coordinator::is_leader)
     {
-        measure_coordinator(&mut usages, &coordinator);
+        measure_coordinator(&mut usages, &coordinator, node.now());
         for (job, report) in api.sessions.reports(&coordinator) {
             measure_job(&mut usages, &job, report);
         }
@@ -129,10 +131,28 @@ fn measure_schemas(usages: &mut Usages, state: &MetadataState) {
     }
 }
 
-fn measure_coordinator(usages: &mut Usages, coordinator: &Coordinator) {
+fn measure_coordinator(usages: &mut Usages, coordinator: &Coordinator, now: Timestamp) {
+    // The ids of older single commits make room for new ones.
+    let recent = now.minus_millis(SINGLE_COMMIT_EXPIRY_MS_MIN);
     let counts = coordinator.look(|state| {
         let services = state.services();
+        let transactions = state.transactions();
         [
+            (
+                limit::CONSUMER_GROUPS,
+                state.groups().len(),
+                COORDINATOR_GROUPS_MAX,
+            ),
+            (
+                limit::TRANSACTIONAL_IDS,
+                transactions.producer_count(),
+                COORDINATOR_TRANSACTIONAL_IDS_MAX,
+            ),
+            (
+                limit::SINGLE_COMMITS,
+                transactions.single_commits_since(recent),
+                COORDINATOR_SINGLE_COMMITS_MAX,
+            ),
             (
                 limit::JOBS,
                 state.jobs().owned().len(),

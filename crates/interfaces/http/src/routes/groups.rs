@@ -118,8 +118,8 @@ pub(crate) async fn list(
     Caller(caller): Caller,
     InQuery(query): InQuery<PageQuery>,
 ) -> Result<Json<GroupsBody>, Problem> {
-    let groups = caller.client.admin().list_named_groups().await?;
-    let page = query.cut(groups, |(group, _)| group.group.as_str())?;
+    let groups = caller.client.admin().list_groups_in_detail().await?;
+    let page = query.cut(groups, |group| group.summary.group.as_str())?;
     Ok(Json(GroupsBody {
         groups: page.lines.iter().map(GroupLine::from).collect(),
         next: page.next,

@@ -169,7 +169,7 @@ impl From<ErrorCode> for KafkaError {
             ErrorCode::NotEnoughNodes => Self::INVALID_REPLICATION_FACTOR,
             ErrorCode::ConfigInvalid => Self::INVALID_CONFIG,
             ErrorCode::InvalidArgument => Self::INVALID_REQUEST,
-            ErrorCode::TopicProtected => Self::POLICY_VIOLATION,
+            ErrorCode::GroupFull | ErrorCode::TopicProtected => Self::POLICY_VIOLATION,
             ErrorCode::OutOfOrderSequence => Self::OUT_OF_ORDER_SEQUENCE_NUMBER,
             ErrorCode::ProducerFenced => Self::INVALID_PRODUCER_EPOCH,
             ErrorCode::UnknownProducer => Self::UNKNOWN_PRODUCER_ID,

@@ -7,6 +7,7 @@ use flotilla_types::{Defect, Generation, GroupId, MemberId, PartitionId, Timesta
 
 use super::group::CommitOrder;
 use super::kafka::GroupProtocol;
+use super::state::ids_in_use;
 use super::transactions::apply_participant;
 use super::{
     CommitRejection, CommittedOffset, CoordinatorCommand, CoordinatorOutcome, CoordinatorState,
@@ -31,7 +32,19 @@ impl CoordinatorState {
     /// Applies a command. A command that is not valid in the current state changes nothing and is rejected in the
     /// outcome.
     pub fn apply(&mut self, command: &CoordinatorCommand) -> CoordinatorOutcome {
-        let effect = match command {
+        let effect = self.execute(command);
+        if let Some(id) = command.group() {
+            if self.groups.get(id).is_some_and(Group::is_in_use) {
+                self.in_use.insert(id.clone());
+            } else {
+                self.in_use.remove(id);
+            }
+        }
+        effect.unwrap_or_else(CoordinatorOutcome::Rejected)
+    }
+
+    fn execute(&mut self, command: &CoordinatorCommand) -> Effect {
+        match command {
             CoordinatorCommand::Join {
                 group,
                 member,
@@ -104,6 +117,9 @@ impl CoordinatorState {
             CoordinatorCommand::ExpireGroups { now, idle_ms, kept } => {
                 Ok(self.expire_groups(*now, *idle_ms, kept))
             }
+            CoordinatorCommand::DeleteIdleGroups { groups, idle_since } => {
+                Ok(self.delete_idle_groups(groups, *idle_since))
+            }
             CoordinatorCommand::Kafka {
                 group,
                 command,
@@ -120,8 +136,7 @@ impl CoordinatorState {
                 let applied = apply_participant(self, command, now);
                 Ok(CoordinatorOutcome::Participant(applied))
             }
-        };
-        effect.unwrap_or_else(CoordinatorOutcome::Rejected)
+        }
     }
 
     fn join(
@@ -258,6 +273,7 @@ impl CoordinatorState {
         for group in self.groups.values_mut() {
             group.forget(&topics);
         }
+        self.in_use = ids_in_use(&self.groups);
         CoordinatorOutcome::Forgotten
     }
 
@@ -277,12 +293,22 @@ impl CoordinatorState {
         }
         let idle_since = now.minus_millis(idle_ms);
         let before = self.groups.len();
-        self.groups.retain(|id, group| {
-            !group.members.is_empty()
-                || !group.pending.is_empty()
-                || group.active_at > idle_since
-                || kept.contains(id)
-        });
+        self.groups
+            .retain(|id, group| !group.is_idle_since(idle_since) || kept.contains(id));
+        let count = before - self.groups.len();
+        CoordinatorOutcome::GroupsExpired { count }
+    }
+
+    fn delete_idle_groups(&mut self, ids: &[GroupId], since: Timestamp) -> CoordinatorOutcome {
+        let before = self.groups.len();
+        for id in ids {
+            if self
+                .group(id)
+                .is_some_and(|group| group.is_idle_since(since))
+            {
+                self.groups.remove(id);
+            }
+        }
         let count = before - self.groups.len();
         CoordinatorOutcome::GroupsExpired { count }
     }

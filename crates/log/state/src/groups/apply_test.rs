@@ -203,6 +203,25 @@ fn inactive_group_expires_unless_it_has_members() {
 }
 
 #[test]
+fn group_that_is_used_after_its_selection_is_not_deleted() {
+    let delete_idle = |since| CoordinatorCommand::DeleteIdleGroups {
+        groups: vec![group_id("g"), group_id("missing")],
+        idle_since: at(since),
+    };
+    let expired = |count| CoordinatorOutcome::GroupsExpired { count };
+    let mut state = coordinator(&["a"]);
+    let _ = state.apply(&expire_groups(1_000, u64::MAX));
+    assert_eq!(state.apply(&delete_idle(1_000)), expired(0));
+    assert_eq!(state.groups_in_use().count(), 1);
+    let _ = state.apply(&leave("a"));
+    assert_eq!(state.groups_in_use().count(), 0);
+    assert_eq!(state.apply(&expire_groups(2_000, u64::MAX)), expired(0));
+    assert_eq!(state.apply(&delete_idle(999)), expired(0));
+    let decoded = CoordinatorCommand::decode(&delete_idle(1_000).encode()).unwrap();
+    assert_eq!(state.apply(&decoded), expired(1));
+}
+
+#[test]
 fn clock_jump_does_not_expire_groups() {
     const MINUTE: i64 = 60_000;
     const DAY: i64 = 24 * 60 * MINUTE;

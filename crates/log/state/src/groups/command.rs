@@ -76,6 +76,11 @@ pub enum CoordinatorCommand {
         /// Groups that must be kept, because their records are retained longer. From format level 1 on.
         kept: Vec<GroupId>,
     },
+    /// Deletes those of `groups` that have been idle since that time. From format level 4 on.
+    DeleteIdleGroups {
+        groups: Vec<GroupId>,
+        idle_since: Timestamp,
+    },
     Job(JobCommand),
     /// Stores the initial offsets of a group. From format level 1 on.
     Settle {
@@ -111,4 +116,29 @@ pub struct OffsetCommit {
     pub metadata: String,
     /// Increases with each commit of the member. From format level 3 on.
     pub sequence: Option<u64>,
+}
+
+impl CoordinatorCommand {
+    /// The consumer group, if the command is about exactly one.
+    pub(super) fn group(&self) -> Option<&GroupId> {
+        match self {
+            Self::Join { group, .. }
+            | Self::Assign { group, .. }
+            | Self::Release { group, .. }
+            | Self::Leave { group, .. }
+            | Self::Expire { group, .. }
+            | Self::CommitOffsets { group, .. }
+            | Self::DeleteGroup { group }
+            | Self::Settle { group, .. }
+            | Self::Kafka { group, .. } => Some(group),
+            Self::Participant(command, _) => Some(&command.group),
+            Self::Restore(_)
+            | Self::ForgetTopics { .. }
+            | Self::ExpireGroups { .. }
+            | Self::DeleteIdleGroups { .. }
+            | Self::Job(_)
+            | Self::Service { .. }
+            | Self::Transaction(..) => None,
+        }
+    }
 }

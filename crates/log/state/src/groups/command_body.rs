@@ -140,6 +140,8 @@ enum CommandBody {
     Participant(#[n(0)] ParticipantCommand, #[n(1)] i64),
     #[n(15)]
     Restore(#[n(0)] CoordinatorRestore),
+    #[n(16)]
+    DeleteIdleGroups(#[n(0)] Vec<String>, #[n(1)] i64),
 }
 
 #[derive(Encode, Decode)]
@@ -256,10 +258,13 @@ impl CommandBody {
             CoordinatorCommand::ForgetTopics { topics } => Self::ForgetTopics {
                 topics: topics.into_iter().map(TopicId::get).collect(),
             },
+            CoordinatorCommand::DeleteIdleGroups { groups, idle_since } => {
+                Self::DeleteIdleGroups(group_names(&groups), idle_since.as_millis())
+            }
             CoordinatorCommand::ExpireGroups { now, idle_ms, kept } => Self::ExpireGroups {
                 now_ms: now.as_millis(),
                 idle_ms,
-                kept: (!kept.is_empty()).then(|| kept.iter().map(GroupId::to_string).collect()),
+                kept: (!kept.is_empty()).then(|| group_names(&kept)),
             },
             CoordinatorCommand::Kafka {
                 group,
@@ -392,11 +397,11 @@ impl CommandBody {
             } => CoordinatorCommand::ExpireGroups {
                 now: Timestamp::from_millis(now_ms),
                 idle_ms,
-                kept: kept
-                    .iter()
-                    .flatten()
-                    .map(|group| group_id(WHAT, group))
-                    .collect::<Result<_, _>>()?,
+                kept: group_ids(&kept.unwrap_or_default())?,
+            },
+            Self::DeleteIdleGroups(groups, since_ms) => CoordinatorCommand::DeleteIdleGroups {
+                groups: group_ids(&groups)?,
+                idle_since: Timestamp::from_millis(since_ms),
             },
             Self::Kafka {
                 group,
@@ -495,4 +500,12 @@ impl CommitBody {
             sequence: self.sequence,
         }
     }
+}
+
+fn group_names(groups: &[GroupId]) -> Vec<String> {
+    groups.iter().map(GroupId::to_string).collect()
+}
+
+fn group_ids(names: &[String]) -> Result<Vec<GroupId>, DecodeError> {
+    names.iter().map(|name| group_id(WHAT, name)).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_types::{Generation, MemberId, Offset, PartitionId, Timestamp, TopicName};
+use flotilla_types::{Generation, MemberId, Offset, PartitionId, Timestamp, TopicId, TopicName};
 use minicbor::{Decode, Encode};
 
 use super::kafka::{GroupProtocol, KafkaMember};
@@ -142,6 +142,29 @@ impl Group {
 
     pub fn offsets(&self) -> &BTreeMap<PartitionId, CommittedOffset> {
         &self.offsets
+    }
+
+    /// The offset from which the lag in a partition counts: the committed one, or else the start.
+    pub fn position(&self, partition: PartitionId) -> Offset {
+        let committed = self.offsets.get(&partition);
+        committed.map_or(Offset::ZERO, |committed| committed.offset)
+    }
+
+    /// The topics in which the group has committed offsets.
+    pub fn topics(&self) -> impl Iterator<Item = TopicId> {
+        let mut previous = None;
+        let topics = self.offsets.keys().map(|partition| partition.topic);
+        topics.filter(move |topic| previous.replace(*topic) != Some(*topic))
+    }
+
+    /// Whether the group has members, or offsets that wait for a transaction. Otherwise it is idle.
+    pub fn is_in_use(&self) -> bool {
+        !self.members.is_empty() || !self.pending.is_empty()
+    }
+
+    /// Whether the group is idle, and was not changed after `time`.
+    pub fn is_idle_since(&self, time: Timestamp) -> bool {
+        self.active_at <= time && !self.is_in_use()
     }
 
     /// When a command last changed the group.

@@ -19,6 +19,7 @@ use super::jobs::{Jobs, JobsImage};
 use super::kafka::{GroupProtocol, KafkaMember};
 use super::services::Services;
 use super::settling::Settled;
+use super::state::ids_in_use;
 use super::transactions::{EndedNumbers, PendingOffsets, TransactionsImage};
 use super::{CommittedOffset, CoordinatorState, Group, Member};
 use crate::image_parts::ImageParts;
@@ -174,6 +175,7 @@ impl CoordinatorState {
         }
         Ok(Self {
             joins: image.joins,
+            in_use: ids_in_use(&groups),
             groups,
             jobs: if Defect::ForgetTokens.is_planted() {
                 Jobs::default()

@@ -4,6 +4,7 @@
 
 use flotilla_types::{Generation, LeaderEpoch, Offset, PartitionId};
 
+use super::state::ids_in_use;
 use super::{CoordinatorState, Group};
 use crate::recovery::{MovedOffset, jump};
 
@@ -35,6 +36,7 @@ impl CoordinatorState {
                 true
             });
         }
+        self.in_use = ids_in_use(&self.groups);
         jump(&mut self.joins, recovery);
         self.jobs.recover(recovery);
         self.services.recover(recovery);

@@ -1,6 +1,6 @@
 //! The replicated state of one coordinator, with functions to read it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_types::{GroupId, Timestamp};
 
@@ -17,6 +17,8 @@ pub struct CoordinatorState {
     /// member of a deleted group can therefore not affect a different member.
     pub(super) joins: u64,
     pub(super) groups: BTreeMap<GroupId, Group>,
+    /// The groups that are [in use](Group::is_in_use). It follows from `groups`.
+    pub(super) in_use: BTreeSet<GroupId>,
     pub(super) jobs: Jobs,
     pub(super) services: Services,
     pub(super) transactions: Transactions,
@@ -43,6 +45,12 @@ impl CoordinatorState {
         self.groups.iter()
     }
 
+    /// The groups that are [in use](Group::is_in_use), by id. Idle groups do not slow this down.
+    pub fn groups_in_use(&self) -> impl Iterator<Item = (&GroupId, &Group)> {
+        let ids = self.in_use.iter();
+        ids.filter_map(|id| self.groups.get_key_value(id))
+    }
+
     pub fn jobs(&self) -> &Jobs {
         &self.jobs
     }
@@ -54,4 +62,9 @@ impl CoordinatorState {
     pub fn transactions(&self) -> &Transactions {
         &self.transactions
     }
+}
+
+pub(super) fn ids_in_use(groups: &BTreeMap<GroupId, Group>) -> BTreeSet<GroupId> {
+    let in_use = groups.iter().filter(|(_, group)| group.is_in_use());
+    in_use.map(|(id, _)| id.clone()).collect()
 }

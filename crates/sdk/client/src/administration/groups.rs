@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_protocol::group_names::name_of;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::{Generation, GroupId, MemberId, NodeId, Offset, TopicName};
+use flotilla_types::{Generation, GroupId, MemberId, NodeId, Offset, Timestamp, TopicName};
 
 use super::Admin;
 use crate::ClientError;
@@ -19,6 +20,18 @@ pub struct GroupSummary {
     pub group: GroupId,
     pub members: u32,
     pub generation: Generation,
+}
+
+/// A [`GroupSummary`] with further details.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ListedGroup {
+    pub summary: GroupSummary,
+    /// The name that Kafka's clients use.
+    pub name: String,
+    /// The last offset commit or change of the members. The expiry counts from this time, so an outage of the cluster moves it
+    /// forward. `None` if a node up to release 0.3.0 coordinates the group.
+    pub used_at: Option<Timestamp>,
 }
 
 /// The current state of a consumer group.
@@ -49,6 +62,16 @@ pub struct GroupMember {
     pub revoked: Vec<HeldPartition>,
 }
 
+impl From<GroupSummary> for ListedGroup {
+    fn from(summary: GroupSummary) -> Self {
+        Self {
+            name: name_of(summary.group.as_str(), None),
+            summary,
+            used_at: None,
+        }
+    }
+}
+
 impl Admin {
     /// Lists all consumer groups, sorted by id.
     pub async fn list_groups(&self) -> Result<Vec<GroupSummary>, ClientError> {
@@ -59,7 +82,13 @@ impl Admin {
     /// Like [`Self::list_groups`], with the name that Kafka's clients use for each group. It differs from the id if it is too
     /// long for an id, or has other characters.
     pub async fn list_named_groups(&self) -> Result<Vec<(GroupSummary, String)>, ClientError> {
-        let request = v1::ListGroupsRequest {};
+        let groups = self.list_groups_in_detail().await?.into_iter();
+        Ok(groups.map(|group| (group.summary, group.name)).collect())
+    }
+
+    /// Like [`Self::list_named_groups`], with the last use of each group.
+    pub async fn list_groups_in_detail(&self) -> Result<Vec<ListedGroup>, ClientError> {
+        let request = v1::ListGroupsRequest::default();
         let response = self.core.call(Repeat::ReadOnly, request).await?;
         response.groups.into_iter().map(read_summary).collect()
     }
@@ -122,14 +151,17 @@ impl Admin {
     }
 }
 
-fn read_summary(group: v1::GroupSummary) -> Result<(GroupSummary, String), ClientError> {
+fn read_summary(group: v1::GroupSummary) -> Result<ListedGroup, ClientError> {
     let summary = GroupSummary {
         group: GroupId::parse(&group.group_id).map_err(ApiError::from)?,
         members: group.members,
         generation: Generation::new(group.generation),
     };
-    let name = flotilla_protocol::group_names::name_of(&group.group_id, group.full_name.as_deref());
-    Ok((summary, name))
+    Ok(ListedGroup {
+        summary,
+        name: name_of(&group.group_id, group.full_name.as_deref()),
+        used_at: group.used_at_ms.map(Timestamp::from_millis),
+    })
 }
 
 fn read_member(member: v1::GroupMember) -> Result<GroupMember, ClientError> {

@@ -53,7 +53,7 @@ pub use connectors::{
 };
 pub use first_record::FirstRecord;
 pub use group_lag::PartitionLag;
-pub use groups::{GroupDescription, GroupMember, GroupSummary};
+pub use groups::{GroupDescription, GroupMember, GroupSummary, ListedGroup};
 pub use manifests::{
     AppliedManifest, ApplyOptions, ConnectorSpec, Export, ExportedManifest, FieldChange, Manifest,
     SubscriptionSpec, TopicChange, TopicChangeKind, TopicSpec, WorkChange,

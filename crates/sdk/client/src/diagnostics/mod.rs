@@ -4,6 +4,7 @@
 mod assigned_id;
 mod capture_trace;
 mod delivery_trace;
+mod group_progress;
 mod history;
 mod history_filter;
 mod id_suffix;

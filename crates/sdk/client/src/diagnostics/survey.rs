@@ -1,23 +1,24 @@
 //! The state of everything in a cluster at one time, for monitoring and for finding problems.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::services::{
     INSTANCES_PARTITION, service_of_dead_letters, service_of_group, service_of_inbox,
 };
-use flotilla_protocol::{dead_letter_topic, schedule_dead_letter_topic};
+use flotilla_protocol::{dead_letter_topic, schedule_dead_letter_topic, v1};
 use flotilla_types::internal_names::HIDDEN_TOPIC;
 use flotilla_types::{ErrorCode, GroupId, Offset, RaftGroupId, Timestamp, TopicName, WorkName};
 use futures::future::BoxFuture;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
 use tokio::time::{sleep, timeout};
 
+use super::group_progress::{self, GroupProgress};
 use crate::administration::{
-    Admin, ClusterDescription, ConnectorDescription, ConnectorDetails, FirstRecord,
-    GroupDescription, NodeCondition, Owned, PartitionDescription, PlacementRisks, Recovery,
-    Replication, Scope, SubscriptionDescription, WorkOwner, without_owners,
+    Admin, ClusterDescription, ConnectorDescription, ConnectorDetails, FirstRecord, NodeCondition,
+    Owned, PartitionDescription, PlacementRisks, Recovery, Replication, Scope,
+    SubscriptionDescription, WorkOwner, without_owners,
 };
 use crate::{ApiError, ClientError, ServiceList, ServiceQuery, ServiceRegistry};
 
@@ -33,6 +34,16 @@ pub struct Surveyor {
     admin: Admin,
     scope: Scope,
     first_records: HashMap<(RaftGroupId, Offset), Option<FirstRecord>>,
+    idle_limit: Option<IdleLimit>,
+}
+
+/// See [`Surveyor::limit_idle_groups`].
+#[derive(Debug)]
+struct IdleLimit {
+    count_max: u32,
+    live_for_ms: u64,
+    /// Of the previous survey.
+    ends: Vec<v1::OffsetsInTopic>,
 }
 
 /// A part that could not be found out is an error or `None`.
@@ -47,6 +58,8 @@ pub struct ClusterSurvey {
     pub topics: BTreeMap<TopicName, TopicSurvey>,
     /// Sorted by group and topic. The groups with which nodes track their own work are left out.
     pub lags: Result<Vec<GroupLag>, ClientError>,
+    /// The number of lags that are missing because of [`Surveyor::limit_idle_groups`].
+    pub omitted_lags: u64,
     pub subscriptions: Result<Vec<SubscriptionDescription>, ClientError>,
     pub connectors: Result<Vec<ConnectorDescription>, ClientError>,
     pub subscription_owners: BTreeMap<WorkName, WorkOwner>,
@@ -125,6 +138,7 @@ impl Admin {
             admin: self.clone(),
             scope: Scope::Cluster,
             first_records: HashMap::new(),
+            idle_limit: None,
         }
     }
 
@@ -139,6 +153,19 @@ impl Admin {
 }
 
 impl Surveyor {
+    /// Bounds the cost of abandoned groups: each node reports at most `count_max` groups without members. It prefers those that
+    /// were used within `live_for` and were behind in the previous survey, and then the most recently used ones. This has no
+    /// effect unless the caller is an administrator.
+    #[must_use]
+    pub fn limit_idle_groups(mut self, count_max: u32, live_for: Duration) -> Self {
+        self.idle_limit = Some(IdleLimit {
+            count_max,
+            live_for_ms: u64::try_from(live_for.as_millis()).unwrap_or(u64::MAX),
+            ends: Vec::new(),
+        });
+        self
+    }
+
     /// Ages are relative to `now`. The caller gets the figures of what it may describe.
     pub async fn survey(&mut self, now: Timestamp) -> Result<ClusterSurvey, ClientError> {
         self.survey_boxed(now).await
@@ -150,6 +177,11 @@ impl Surveyor {
     ) -> BoxFuture<'_, Result<ClusterSurvey, ClientError>> {
         Box::pin(async move {
             let (admin, all) = (&self.admin, ServiceQuery::default());
+            let selection = self.idle_limit.as_ref().map(|limit| v1::LagSelection {
+                idle_groups_max: limit.count_max,
+                live_since_ms: now.minus_millis(limit.live_for_ms).as_millis(),
+                ends: limit.ends.clone(),
+            });
             let registry = ServiceRegistry::new(Arc::clone(admin.core()));
             let (
                 placement,
@@ -161,7 +193,7 @@ impl Surveyor {
                 recoveries,
             ) = tokio::join!(
                 self.placement_risks(),
-                in_time("consumer groups", groups(admin)),
+                in_time("consumer groups", group_progress::list(admin, selection)),
                 in_time("subscriptions", admin.find_subscriptions(Vec::new())),
                 in_time("connectors", admin.find_connectors(Vec::new(), true)),
                 in_time("services", registry.list(&all)),
@@ -177,6 +209,11 @@ impl Surveyor {
             .map(|partitions| (&partitions[0].topic, partitions))
             .filter(|(topic, _)| topic.as_str() != HIDDEN_TOPIC)
             .collect();
+            if let Some(limit) = &mut self.idle_limit {
+                limit.ends = ends(&topics);
+            }
+            let omitted_lags = groups.as_ref().map_or(0, |list| list.omitted_lags);
+            let groups = groups.map(|list| list.groups);
             let readers = readers(groups.as_deref().unwrap_or_default(), &topics);
             let starts: Vec<_> = topics
                 .iter()
@@ -204,6 +241,7 @@ impl Surveyor {
                 cluster,
                 replication,
                 lags,
+                omitted_lags,
                 subscription_owners: owners(&subscriptions, |one| &one.name),
                 connector_owners: owners(&connectors, |one| &one.name),
                 subscriptions: subscriptions.map(without_owners),
@@ -403,32 +441,25 @@ async fn in_time<T>(
     timeout(LIST_TIMEOUT, list).await.unwrap_or_else(late)
 }
 
-async fn groups(admin: &Admin) -> Result<Vec<GroupDescription>, ClientError> {
-    // Of the groups of the cluster itself, only those that share an inbox have a lag that means something.
-    let is_shown =
-        |group: &str| !group.starts_with("_flotilla.") || service_of_inbox(group).is_some();
-    let listed = admin
-        .list_groups()
-        .await?
-        .into_iter()
-        .filter(|summary| is_shown(summary.group.as_str()));
-    let described: Vec<_> = listed
-        .map(|summary| async move {
-            match admin.describe_group(&summary.group).await {
-                Err(error) if error.code() == ErrorCode::UnknownGroup => Ok(None),
-                described => described.map(Some),
-            }
-        })
-        .collect();
-    let groups: Vec<_> = stream::iter(described)
-        .buffered(CONCURRENT_MAX)
-        .try_collect()
-        .await?;
-    Ok(groups.into_iter().flatten().collect())
+/// The high watermarks of the partitions that are known to have records.
+fn ends(topics: &Topics<'_>) -> Vec<v1::OffsetsInTopic> {
+    let ends = topics.iter().map(|(topic, partitions)| {
+        let (partitions, offsets) = partitions
+            .iter()
+            .filter(|partition| partition.log_start < partition.high_watermark)
+            .filter_map(|partition| Some((partition.index.get(), partition.high_watermark?.get())))
+            .unzip();
+        v1::OffsetsInTopic {
+            topic: topic.to_string(),
+            partitions,
+            offsets,
+        }
+    });
+    ends.collect()
 }
 
 /// Sorted by group and topic. The messages in an inbox wait even if its group has never committed an offset.
-fn readers<'a>(groups: &[GroupDescription], topics: &Topics<'a>) -> Vec<Reader<'a>> {
+fn readers<'a>(groups: &[GroupProgress], topics: &Topics<'a>) -> Vec<Reader<'a>> {
     let mut readers: Vec<_> = groups
         .iter()
         .flat_map(|group| positions(group, topics))
@@ -457,8 +488,8 @@ fn readers<'a>(groups: &[GroupDescription], topics: &Topics<'a>) -> Vec<Reader<'
         let description = groups.iter().find(|described| described.group == group);
         readers.push(Reader {
             group,
-            members: description.map_or(0, |group| group.members.len()),
-            committed_at: description.and_then(last_commit),
+            members: description.map_or(0, |group| group.members),
+            committed_at: description.and_then(|group| group.committed_at),
             topic,
             positions,
         });
@@ -469,29 +500,18 @@ fn readers<'a>(groups: &[GroupDescription], topics: &Topics<'a>) -> Vec<Reader<'
 
 /// The positions of a group in the topics in which it has an offset or a member. A partition without a committed offset counts
 /// from its start.
-fn positions<'a>(group: &GroupDescription, topics: &Topics<'a>) -> Vec<Reader<'a>> {
-    let committed = group
-        .offsets
-        .iter()
-        .map(|one| ((&one.name.topic, one.name.partition), one.offset));
-    let committed: HashMap<_, _> = committed.collect();
-    let held = group.members.iter().flat_map(|member| &member.partitions);
-    let names = held.map(|held| &held.name.topic);
-    let names: BTreeSet<_> = names
-        .chain(committed.keys().map(|(topic, _)| *topic))
-        .collect();
-    let committed_at = last_commit(group);
-    let readers = names.into_iter().filter_map(|name| {
+fn positions<'a>(group: &GroupProgress, topics: &Topics<'a>) -> Vec<Reader<'a>> {
+    let readers = group.topics.iter().filter_map(|(name, committed)| {
         let (topic, partitions) = topics.get_key_value(name)?;
         let mut positions = starts(partitions);
         positions.retain_mut(|(partition, position)| {
-            match committed.get(&(name, partition.index)) {
-                Some(offset) => {
-                    *position = *offset;
+            match committed.binary_search_by_key(&partition.index, |(index, _)| *index) {
+                Ok(found) => {
+                    *position = committed[found].1;
                     true
                 }
                 // The instances of a service have groups of their own for it.
-                None => {
+                Err(_) => {
                     partition.index != INSTANCES_PARTITION
                         || service_of_inbox(name.as_str()).is_none()
                 }
@@ -499,17 +519,13 @@ fn positions<'a>(group: &GroupDescription, topics: &Topics<'a>) -> Vec<Reader<'a
         });
         Some(Reader {
             group: group.group.clone(),
-            members: group.members.len(),
-            committed_at,
+            members: group.members,
+            committed_at: group.committed_at,
             topic,
             positions,
         })
     });
     readers.collect()
-}
-
-fn last_commit(group: &GroupDescription) -> Option<Timestamp> {
-    group.offsets.iter().map(|offset| offset.committed_at).max()
 }
 
 fn starts(partitions: &[PartitionDescription]) -> Vec<Position<'_>> {

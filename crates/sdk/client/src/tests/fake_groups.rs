@@ -297,6 +297,7 @@ impl ConsumerGroups for FakeNode {
                     ..Default::default()
                 }],
                 coordinators: 1,
+                ..Default::default()
             })
         })
     }

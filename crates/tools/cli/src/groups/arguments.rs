@@ -9,13 +9,14 @@ use crate::values::{parse_group, parse_partition};
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum GroupCommand {
-    /// List all consumer groups
+    /// List all consumer groups, with their last use
     List,
     /// Show the members, committed offsets and lag of a group
     Describe(DescribeArgs),
-    /// Delete a group without members, with its offsets; this cannot be undone
+    /// Delete groups without members, with their offsets; this cannot be undone
     ///
-    /// On a terminal, the command asks for confirmation.
+    /// On a terminal, the command asks for confirmation. If a group cannot be deleted, the command continues with the others,
+    /// and ends with an error. With -o json, it prints one line for each deleted group.
     Delete(DeleteArgs),
     /// Set the committed offsets of a group without members
     Reset(ResetArgs),
@@ -30,9 +31,9 @@ pub struct DescribeArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct DeleteArgs {
-    /// Id of the group
-    #[arg(value_parser = parse_group)]
-    pub(super) group: GroupId,
+    /// Ids of the groups
+    #[arg(value_name = "GROUP", required = true, value_parser = parse_group)]
+    pub(super) groups: Vec<GroupId>,
     #[command(flatten)]
     pub(super) confirmation: Confirmation,
 }

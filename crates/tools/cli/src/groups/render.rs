@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use flotilla_api_json::GroupLine;
+use flotilla_client::admin::ListedGroup;
 use flotilla_client::internal::group_names::unescape;
 use flotilla_client::{
-    GroupDescription, GroupId, GroupMember, GroupSummary, HeldPartition, PartitionLag, Subscription,
+    GroupDescription, GroupId, GroupMember, HeldPartition, PartitionLag, Subscription, Timestamp,
 };
 use serde::Serialize;
 
@@ -75,18 +76,20 @@ struct StepJson {
 }
 
 pub(super) fn summaries(
-    groups: &[(GroupSummary, String)],
+    groups: &[ListedGroup],
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
         OutputFormat::Table => {
-            let mut table = Table::new(["GROUP", "MEMBERS", "GENERATION"]);
-            for (group, name) in groups {
+            let mut table = Table::new(["GROUP", "MEMBERS", "GENERATION", "LAST USED"]);
+            for listed in groups {
+                let group = &listed.summary;
                 table.row([
-                    shown(&group.group, name),
+                    shown(&group.group, &listed.name),
                     group.members.to_string(),
                     group.generation.to_string(),
+                    last_use(listed),
                 ]);
             }
             output.line(table)
@@ -96,6 +99,13 @@ pub(super) fn summaries(
             output.json(&serde_json::json!({ "groups": groups }))
         }
     }
+}
+
+fn last_use(group: &ListedGroup) -> String {
+    if group.summary.members > 0 {
+        return "now".to_owned();
+    }
+    or_dash(group.used_at.and_then(Timestamp::to_rfc_3339))
 }
 
 /// The name, unless `parse_group` would take it for another group.
@@ -404,20 +414,17 @@ mod tests {
 
     #[test]
     fn list_has_one_line_per_group() {
-        let groups = [(
-            GroupSummary {
-                group: GroupId::parse("billing").unwrap(),
-                members: 2,
-                generation: Generation::new(7),
-            },
-            "billing".to_owned(),
-        )];
+        let groups = [ListedGroup::from(flotilla_client::GroupSummary {
+            group: GroupId::parse("billing").unwrap(),
+            members: 2,
+            generation: Generation::new(7),
+        })];
         let (mut output, captured) = Captured::new();
         summaries(&groups, OutputFormat::Table, &mut output).unwrap();
         assert_eq!(
             captured.data(),
-            "GROUP    MEMBERS  GENERATION\n\
-             billing        2           7\n"
+            "GROUP    MEMBERS  GENERATION  LAST USED\n\
+             billing        2           7  now\n"
         );
         summaries(&groups, OutputFormat::Json, &mut output).unwrap();
         let json = captured.data();

@@ -68,6 +68,7 @@ pub(in crate::api::groups) fn summary(id: &GroupId, group: &Group) -> v1::GroupS
         protocol_type: protocol_type.to_owned(),
         state: state(group).to_owned(),
         full_name: group.full_name().map(str::to_owned),
+        used_at_ms: Some(group.active_at().as_millis()),
     }
 }
 

@@ -136,7 +136,7 @@ fn with_message(error: KafkaError) -> ResponseError {
         KafkaError::UNRELEASED_INSTANCE_ID => {
             "another member uses this group.instance.id: stop it first"
         }
-        KafkaError::GROUP_MAX_SIZE_REACHED => "the group or its coordinator is full",
+        KafkaError::GROUP_MAX_SIZE_REACHED => "the group has the maximum number of members",
         KafkaError::INVALID_REGULAR_EXPRESSION => {
             "the pattern is not a valid regular expression, or is too complex"
         }

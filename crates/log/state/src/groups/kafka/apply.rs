@@ -26,7 +26,7 @@ impl CoordinatorState {
             return Err(KafkaRejection::UnknownGroup);
         }
         self.check_group_limit(id)
-            .map_err(|_| KafkaRejection::GroupFull)?;
+            .map_err(|_| KafkaRejection::CoordinatorFull)?;
         let group = self.groups.entry(id.clone());
         let group = group.or_insert_with(|| Group::new(now));
         let applied = group.apply_kafka(command, &mut self.joins, now);

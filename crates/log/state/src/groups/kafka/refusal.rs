@@ -3,11 +3,13 @@
 /// A refusal that is part of Kafka's group protocols: each one tells the client what to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KafkaRejection {
+    /// The group is new, and its coordinator has the maximum number of groups.
+    CoordinatorFull,
     /// Another member has taken over the instance id.
     FencedInstance,
     /// The epoch does not belong to this membership.
     FencedEpoch,
-    /// The group or its coordinator has reached a limit.
+    /// The group has reached a limit.
     GroupFull,
     IllegalGeneration,
     /// The members of the group use another protocol.

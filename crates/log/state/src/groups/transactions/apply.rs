@@ -2,7 +2,7 @@
 
 use flotilla_types::{Defect, ProducerId, Timestamp, partition_of_key};
 
-use super::table::{IdsByAge, is_idle};
+use super::table::is_idle;
 use super::transactional::{Ended, RETIRED};
 use super::{
     Decision, Participants, Producer, Transaction, TransactionCommand, TransactionPhase,
@@ -75,8 +75,7 @@ impl Transactions {
                 return Ok(None);
             }
             TransactionCommand::Forget { before } => {
-                self.ids.retain(|_, known| !is_idle(known, *before));
-                self.by_age = IdsByAge::new(&self.ids);
+                self.forget_idle(*before);
                 return Ok(None);
             }
         };

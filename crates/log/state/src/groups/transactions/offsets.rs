@@ -86,11 +86,12 @@ fn stage(
     }
     // A commit cannot be refused later, so its offsets must have room now.
     let stored = known.map_or(0, |group| group.offsets.len() + group.pending.count());
-    if stored + commits.len() > GROUP_OFFSETS_MAX
-        || state.check_group_limit(&command.group).is_err()
-    {
+    if stored + commits.len() > GROUP_OFFSETS_MAX {
         return Err(KafkaRejection::GroupFull);
     }
+    state
+        .check_group_limit(&command.group)
+        .map_err(|_| KafkaRejection::CoordinatorFull)?;
     let group = state.groups.entry(command.group.clone());
     let group = group.or_insert_with(|| Group::new(now));
     group.active_at = now;

@@ -106,7 +106,36 @@ impl Transactions {
 
     /// Whether an id without a transaction was last used before this time.
     pub fn has_idle(&self, before: Timestamp) -> bool {
-        self.ids.values().any(|known| is_idle(known, before))
+        self.idle(before).next().is_some()
+    }
+
+    /// The number of the ids of producers.
+    pub fn producer_count(&self) -> usize {
+        self.by_age.producers.len()
+    }
+
+    /// The number of the ids of single commits that were used at this time or later.
+    pub fn single_commits_since(&self, time: Timestamp) -> usize {
+        let newest_first = self.by_age.single_commits.iter().rev();
+        newest_first.take_while(|(at, _)| *at >= time).count()
+    }
+
+    pub(super) fn forget_idle(&mut self, before: Timestamp) {
+        let idle: Vec<_> = self.idle(before).cloned().collect();
+        for id in idle {
+            if let Some(known) = self.ids.remove(&id) {
+                let by_age = self.by_age.of_kind(known.commits_once);
+                by_age.remove(&(known.active_at, id));
+            }
+        }
+    }
+
+    fn idle(&self, before: Timestamp) -> impl Iterator<Item = &TransactionalId> {
+        [&self.by_age.producers, &self.by_age.single_commits]
+            .into_iter()
+            .flat_map(move |ids| ids.iter().take_while(move |(at, _)| *at < before))
+            .map(|(_, id)| id)
+            .filter(move |id| self.get(id).is_some_and(|known| is_idle(known, before)))
     }
 
     /// Aborts open transactions, whose records may be lost. Fences all producers, because later epochs may have been

@@ -1,5 +1,8 @@
 //! Background loop on the leaders of coordinators. It ends sessions that have timed out, reassigns partitions
-//! when topics are created, deleted or extended, and deletes unused groups and jobs.
+//! when topics are created, deleted or extended. It looks only at the groups that are in use, and leaves
+//! the others to [`expiry`].
+
+mod expiry;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -9,7 +12,7 @@ use flotilla_raft::Coordinator;
 use flotilla_state::groups::kafka::KafkaCommand;
 use flotilla_state::groups::services::ServiceCommand;
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorState, Group, JobCommand};
-use flotilla_state::metadata::{FormatLevel, MetadataState};
+use flotilla_state::metadata::MetadataState;
 use flotilla_types::{Generation, GroupId, LeaderEpoch, RaftGroupId, Timestamp, TopicId};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -20,11 +23,8 @@ use crate::api::services::leases;
 use crate::api::sessions::{CoordinatorEpoch, Known, Session, Sessions};
 use crate::core::coordinators::coordinators_here;
 use crate::core::node::Node;
-use crate::limits::JOB_EXPIRY_MS;
 
 const TICK: Duration = Duration::from_millis(250);
-/// Interval at which unused groups and jobs are deleted.
-const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A failed machine can end the sessions of hundreds of instances at the same time.
 const EXPIRIES_IN_FLIGHT_MAX: usize = 128;
@@ -51,6 +51,7 @@ struct Maintenance {
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>, sessions: Arc<Sessions>) {
+    node.spawn_loop(expiry::run(node.clone()));
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let maintenance = Maintenance {
@@ -59,25 +60,20 @@ pub(crate) async fn run(node: Arc<Node>, sessions: Arc<Sessions>) {
         distributed: Mutex::default(),
         swept: Mutex::default(),
     };
-    let mut expired_at = Instant::now();
     loop {
         tokio::select! {
             () = node.stop.cancelled() => return,
             _ = ticks.tick() => {}
         }
-        let looks_for_idle = expired_at.elapsed() >= EXPIRY_INTERVAL;
-        if looks_for_idle {
-            expired_at = Instant::now();
-        }
         tokio::select! {
             () = node.stop.cancelled() => return,
-            () = maintenance.keep(looks_for_idle) => {}
+            () = maintenance.keep() => {}
         }
     }
 }
 
 impl Maintenance {
-    async fn keep(&self, looks_for_idle: bool) {
+    async fn keep(&self) {
         let mut led = coordinators_here(&self.node);
         led.retain(Coordinator::is_leader);
         let is_led = |id| led.iter().any(|coordinator| coordinator.raft_group() == id);
@@ -87,13 +83,13 @@ impl Maintenance {
             .retain(|(coordinator, _), _| is_led(*coordinator));
         // A coordinator without a majority does not delay the others.
         let kept = led.iter().map(|coordinator| {
-            let kept = self.keep_one(coordinator, looks_for_idle);
+            let kept = self.keep_one(coordinator);
             timeout(KEEP_TIMEOUT, kept)
         });
         join_all(kept).await;
     }
 
-    async fn keep_one(&self, coordinator: &Coordinator, looks_for_idle: bool) {
+    async fn keep_one(&self, coordinator: &Coordinator) {
         let epoch = coordinator.leadership().epoch;
         // A newly elected leader does not know all members yet.
         if coordinator.wait_settled().await.is_err() {
@@ -102,9 +98,6 @@ impl Maintenance {
         self.end_silent(coordinator, epoch).await;
         self.forget_deleted_topics(coordinator, epoch).await;
         self.distribute(coordinator, epoch).await;
-        if looks_for_idle {
-            self.forget_idle(coordinator).await;
-        }
     }
 
     async fn end_silent(&self, coordinator: &Coordinator, epoch: LeaderEpoch) {
@@ -121,57 +114,14 @@ impl Maintenance {
         }
     }
 
-    async fn forget_idle(&self, coordinator: &Coordinator) {
-        // The commands also set the clock of the coordinator, so they cannot have the deletion time.
-        if !self
-            .node
-            .deletion_clock
-            .lag(self.node.now_at_least())
-            .is_zero()
-        {
-            return;
-        }
-        let now = self.node.now();
-        // The topics that keep a restored group are still hidden.
-        let is_restoring = self.node.state().unfinished_restore().is_some();
-        if !is_restoring && coordinator.look(has_empty_group) {
-            propose(coordinator, &self.groups_expiry(coordinator, now)).await;
-        }
-        if coordinator.look(has_free_job) {
-            let idle_ms = JOB_EXPIRY_MS;
-            let command = JobCommand::ExpireJobs { now, idle_ms };
-            propose(coordinator, &CoordinatorCommand::Job(command)).await;
-        }
-    }
-
-    /// An idle group is deleted, but not before the records that its offsets refer to.
-    fn groups_expiry(&self, coordinator: &Coordinator, now: Timestamp) -> CoordinatorCommand {
-        let metadata = self.node.state();
-        let idle_ms = self.node.config.group_expiry_ms;
-        let kept = |group: &Group| keeps_records(&metadata, group, now);
-        let kept = coordinator.look(|state| {
-            let groups = state.groups();
-            let kept = groups.filter(|(_, group)| group.members().is_empty() && kept(group));
-            kept.map(|(id, _)| id.clone()).collect()
-        });
-        if metadata.format_level() < FormatLevel::new(1) && !Vec::is_empty(&kept) {
-            // Older nodes delete all expired groups regardless. This command only keeps groups longer.
-            return CoordinatorCommand::ExpireGroups {
-                now,
-                idle_ms: u64::MAX,
-                kept: Vec::new(),
-            };
-        }
-        CoordinatorCommand::ExpireGroups { now, idle_ms, kept }
-    }
-
+    /// Idle groups lose these offsets in the next sweep of [`expiry`].
     async fn forget_deleted_topics(&self, coordinator: &Coordinator, epoch: LeaderEpoch) {
         let metadata = self.node.state();
         let (led, now) = (coordinator.raft_group(), (epoch, metadata.version()));
         if self.swept.lock().get(&led) == Some(&now) {
             return;
         }
-        let deleted = coordinator.look(|state| deleted_topics(state, &metadata));
+        let deleted = coordinator.look(|state| deleted_topics(state.groups_in_use(), &metadata));
         if deleted.is_empty() {
             self.swept.lock().insert(led, now);
             return;
@@ -208,7 +158,7 @@ impl Maintenance {
                 let mut group = state.group(id).into_iter();
                 *coordinator != led || group.any(|group| !group.members().is_empty())
             });
-            let groups = state.groups();
+            let groups = state.groups_in_use();
             let populated = groups.filter(|(_, group)| !group.members().is_empty());
             let bases = populated.map(|(id, group)| {
                 let basis = Basis {
@@ -236,7 +186,7 @@ async fn propose(coordinator: &Coordinator, command: &CoordinatorCommand) -> boo
 }
 
 fn sessions(state: &CoordinatorState) -> Vec<Known> {
-    let members = state.groups().flat_map(|(group, known)| {
+    let members = state.groups_in_use().flat_map(|(group, known)| {
         known.members().iter().map(|(member, known)| {
             let session = Session::Member {
                 group: group.clone(),
@@ -246,7 +196,7 @@ fn sessions(state: &CoordinatorState) -> Vec<Known> {
             (session, known.session_timeout_ms)
         })
     });
-    let owners = state.jobs().jobs().filter_map(|(job, known)| {
+    let owners = state.jobs().owned().filter_map(|(job, known)| {
         let owner = known.owner.as_ref()?;
         let session = Session::Owner {
             job: job.clone(),
@@ -255,7 +205,7 @@ fn sessions(state: &CoordinatorState) -> Vec<Known> {
         Some((session, owner.session_timeout_ms))
     });
     let rebalances = state
-        .groups()
+        .groups_in_use()
         .flat_map(|(id, group)| rebalance_timeouts(id, group));
     let known = members
         .chain(owners)
@@ -292,7 +242,7 @@ fn rebalance_timeouts(id: &GroupId, group: &Group) -> impl Iterator<Item = (Sess
 
 /// The command that ends a session that has timed out.
 async fn expire(coordinator: &Coordinator, silent: Session, now: Timestamp) {
-    if propose(coordinator, &expiry(silent.clone(), now)).await {
+    if propose(coordinator, &end_command(silent.clone(), now)).await {
         log_expiry(&silent);
     }
 }
@@ -316,7 +266,7 @@ fn log_expiry(silent: &Session) {
     }
 }
 
-fn expiry(silent: Session, now: Timestamp) -> CoordinatorCommand {
+fn end_command(silent: Session, now: Timestamp) -> CoordinatorCommand {
     match silent {
         Session::Member {
             group,
@@ -365,42 +315,23 @@ fn expiry(silent: Session, now: Timestamp) -> CoordinatorCommand {
     }
 }
 
-/// Whether a topic that the group has read still contains records from the time when the group was last active.
-fn keeps_records(metadata: &MetadataState, group: &Group, now: Timestamp) -> bool {
-    let topics: BTreeSet<_> = group.offsets().keys().map(|of| of.topic).collect();
-    let mut topics = topics.into_iter().filter_map(|id| metadata.topic(id));
-    topics.any(|topic| {
-        let retention_ms = topic.config.retention_ms();
-        retention_ms.is_none_or(|retention_ms| group.active_at() > now.minus_millis(retention_ms))
-    })
-}
-
-fn has_free_job(state: &CoordinatorState) -> bool {
-    let mut jobs = state.jobs().jobs();
-    jobs.any(|(_, job)| job.owner.is_none())
-}
-
-fn has_empty_group(state: &CoordinatorState) -> bool {
-    let mut groups = state.groups();
-    groups.any(|(_, group)| group.members().is_empty())
-}
-
-fn deleted_topics(state: &CoordinatorState, metadata: &MetadataState) -> BTreeSet<TopicId> {
-    let groups = state.groups();
+/// The deleted topics that these groups still refer to.
+fn deleted_topics<'a>(
+    groups: impl Iterator<Item = (&'a GroupId, &'a Group)>,
+    metadata: &MetadataState,
+) -> BTreeSet<TopicId> {
     let topics = groups.flat_map(|(_, group)| {
-        let committed = group.offsets().keys();
         let assigned = group.members().values().flat_map(|member| {
             let held = member.held.keys().chain(member.revoked.keys());
             held.chain(&member.awaited)
         });
-        let partitions = committed.chain(assigned).copied();
-        partitions
+        assigned
+            .copied()
             .chain(group.unstable_partitions())
             .map(|partition| partition.topic)
+            .chain(group.topics())
     });
-    let topics: BTreeSet<TopicId> = topics.collect();
     topics
-        .into_iter()
         .filter(|topic| metadata.was_deleted(*topic))
         .collect()
 }
