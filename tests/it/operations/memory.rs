@@ -46,7 +46,7 @@ pub(super) async fn start_filled(memory_mib: u64, record_count: u64) -> Cluster 
     cluster
 }
 
-pub(super) async fn metric(node: &Node, name: &str) -> f64 {
+pub(crate) async fn metric(node: &Node, name: &str) -> f64 {
     let metrics = get(&node.http_address(), "/metrics").await.unwrap().text();
     let value = metrics.lines().find_map(|line| line.strip_prefix(name));
     value.map_or(0.0, |value| value.trim().parse().unwrap())

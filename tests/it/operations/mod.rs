@@ -5,7 +5,7 @@ mod backup;
 mod command_line;
 mod growth;
 mod health;
-mod memory;
+pub(crate) mod memory;
 mod memory_load;
 mod monitoring;
 mod real_files;

@@ -1,5 +1,6 @@
 //! Compatibility with earlier releases: their data, their nodes and their interfaces.
 
+mod aged_data;
 mod connectors;
 mod contracts;
 mod listings;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flotilla_client::{Client, GroupId, NodeId, OffsetSpec, ProducerConfig, TopicName};
-use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla, flotilla_binary};
+use flotilla_harness::cluster::{Cluster, ClusterOptions, Node, flotilla, flotilla_binary};
 use flotilla_harness::condition::until;
 use flotilla_harness::endpoint::Endpoint;
 use flotilla_harness::group_worker::{Processed, Worker};
@@ -102,18 +102,18 @@ async fn create_by_profile(cluster: &Cluster, name: &str) {
 }
 
 /// Returns at once if the previous release already has the format level of this one.
-async fn wait_until_level_is_raised(cluster: &Cluster) {
+pub(super) async fn wait_until_level_is_raised(cluster: &Cluster) {
     if released_format_level() == FORMAT_LEVEL {
         return;
     }
     let level = format!("level={FORMAT_LEVEL}");
-    let uses_new_formats = |id| {
-        let log = cluster.node(NodeId::new(id)).log();
+    let uses_new_formats = |node: &Node| {
+        let log = node.log();
         let mut lines = log.lines();
         lines.any(|line| line.contains("the cluster now uses its formats") && line.contains(&level))
     };
     until("the format level is raised", TIMEOUT, async || {
-        (1..=3).any(uses_new_formats).then_some(())
+        cluster.nodes().iter().any(uses_new_formats).then_some(())
     })
     .await;
 }
