@@ -596,6 +596,11 @@ QUEUE_FAULTS := kill,kill-leader,kill-all,pause,power-cut,isolate,client-cut,rol
 chaos-queues: ## Run chaos for 5 minutes with workers of a queue (SECONDS=, CHAOS_ARGS=)
 	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads queues --rate 200 --faults $(QUEUE_FAULTS) $(CHAOS_ARGS)"
 
+REWRITING_FAULTS := kill,kill-all,power-cut,power-cut-all,bit-flips,live-bit-flips
+.PHONY: chaos-rewriting
+chaos-rewriting: ## Run chaos for 10 minutes with kills, power failures and flipped bits while segments are rewritten (SECONDS=, CHAOS_ARGS=; needs root)
+	@$(MAKE) chaos CHAOS_ARGS="--rewriting --rate 2000 --faults $(REWRITING_FAULTS) $(CHAOS_ARGS)"
+
 ZONE_FAULTS := zone-lost,disk-wiped,old-copy
 .PHONY: chaos-zones
 chaos-zones: ## Run chaos for 5 minutes on six nodes in three zones, of which one is killed or loses its disks (SECONDS=, CHAOS_ARGS=)
@@ -619,7 +624,7 @@ build-chaos: deps
 	@.ci/timed "build of chaos" $(BUILD_CHAOS)
 
 .PHONY: chaos-defects
-chaos-defects: build-defects build-chaos ## Check that chaos detects 15 planted defects in real nodes, in 30 minutes (needs root)
+chaos-defects: build-defects build-chaos ## Check that chaos detects 16 planted defects in real nodes, in 30 minutes (needs root)
 	@.ci/deps e2fsprogs xfsprogs postgresql
 	@mkdir -p $(CACHE)/chaos-defects
 	@jepsen/defects $(NODE_DIRECTORY)/chaos $(WITH_DEFECTS)/$(BUILD_PROFILE)/flotilla $(CACHE)/chaos-defects
@@ -669,7 +674,7 @@ sim-short: ## Simulate clusters from 60 seeds, and check the planted defects, in
 	@$(MAKE) sim-defects
 
 .PHONY: sim-defects
-sim-defects: sim-build ## Check that the simulation detects 41 planted defects
+sim-defects: sim-build ## Check that the simulation detects 42 planted defects
 	@$(SIM) defects $(SIM_ARGS)
 
 .PHONY: fuzz

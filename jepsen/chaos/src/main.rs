@@ -112,6 +112,9 @@ struct Run {
     /// Before the last one, the others go back and are upgraded again.
     #[arg(long, value_name = "BINARY")]
     upgrade_from: Option<PathBuf>,
+    /// Let the nodes erase deleted records every five seconds, and fail unless they rewrite segments.
+    #[arg(long, conflicts_with = "upgrade_from")]
+    rewriting: bool,
     /// Target rate of all workloads together, in records per second.
     #[arg(long, default_value_t = 5_000)]
     rate: u32,
@@ -197,6 +200,7 @@ async fn start_run(run: &Run) -> anyhow::Result<ExitCode> {
         zones: run.zones,
         settings: run.settings.clone(),
         upgrade_from: run.upgrade_from.clone(),
+        must_rewrite: run.rewriting,
     };
     match run.world {
         WorldKind::Full => {
@@ -212,9 +216,9 @@ async fn start_run(run: &Run) -> anyhow::Result<ExitCode> {
             Box::pin(run_and_report(run, &world)).await
         }
         WorldKind::Containers => {
-            if run.zones.is_some() || run.upgrade_from.is_some() {
+            if run.zones.is_some() || run.upgrade_from.is_some() || run.rewriting {
                 bail!(
-                    "--zones and --upgrade-from do not apply to containers: the compose file has their settings"
+                    "--zones, --upgrade-from and --rewriting do not apply to containers: the compose file has their settings"
                 );
             }
             refuse_impossible(&run.faults, &ContainerWorld::FAULT_KINDS)?;

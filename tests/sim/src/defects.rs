@@ -70,6 +70,7 @@ const fn signs(defect: Defect) -> &'static [&'static str] {
         | Defect::VoteBeforeSync
         | Defect::AcknowledgeAtPropose
         | Defect::SealUncommitted => LOSS,
+        Defect::RewriteUnlisted => &["unexpected-damage"],
         Defect::StaleRead | Defect::LateResponseConfirms => &["fresh-tail"],
         Defect::LeadWithoutCommits
         | Defect::FollowUnreachable

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use flotilla_storage::{
     CrashStyle, GroupLog, LogEntry, MemoryTables, OpenError, Seams, SimDisk, Storage,
@@ -107,7 +108,7 @@ impl Log {
     }
 }
 
-/// Uses small files and segments, so that little data fills many of them.
+/// Uses small files and segments, so that little data fills many of them. Frequent erasures rewrite them.
 fn storage_config() -> StorageConfig {
     let mut config = StorageConfig::new("/data");
     config.journal_file_bytes = 64 << 10;
@@ -116,6 +117,7 @@ fn storage_config() -> StorageConfig {
     config.tail_cache_bytes = 32 << 10;
     config.segment_bytes_target = 32 << 10;
     config.segment_bytes_min = 4 << 10;
+    config.erase_within = Duration::from_secs(10);
     config.disk_reserve_bytes = 0;
     config
 }

@@ -4,6 +4,7 @@
 mod calls;
 mod children;
 mod clients;
+mod damage;
 mod defects;
 mod directory;
 mod entropy;

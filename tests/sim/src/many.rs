@@ -10,6 +10,7 @@ use anyhow::Context;
 use clap::ValueEnum;
 
 use crate::children::{Task, run_all};
+use crate::nemesis::POWER_CUT_IN_REWRITE;
 use crate::page::page;
 use crate::run::Outcome;
 use crate::scenario::Scenario;
@@ -19,6 +20,8 @@ const REGRESSIONS: &str = include_str!("../regressions.txt");
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
 /// One in this many seeds of a scenario runs twice, to verify that runs are reproducible.
 const REPLAY_ONE_IN: usize = 25;
+/// So many runs of `crashes` must include complete and interrupted rewrites.
+const REWRITING_RUNS: usize = 20;
 
 #[derive(clap::Args)]
 pub(crate) struct RunArguments {
@@ -54,6 +57,7 @@ pub(crate) struct Sums {
     operations: usize,
     leaderships: usize,
     simulated_ms: u64,
+    rewritten_bytes: u64,
     pub(crate) faults: BTreeMap<String, usize>,
 }
 
@@ -78,6 +82,11 @@ pub(crate) fn run(arguments: &RunArguments) -> anyhow::Result<ExitCode> {
     let took = began.elapsed();
     for (task, outcome) in &sums.broken {
         println!("{}", told_of(task, outcome));
+    }
+    if sums.lacks_rewriting() {
+        println!(
+            "no rewrite of a segment was completed, or none was interrupted; try a larger --faulty-ms"
+        );
     }
     std::fs::write(&arguments.report, page(&sums, took, arguments)?)
         .with_context(|| format!("{} cannot be written", arguments.report.display()))?;
@@ -143,6 +152,7 @@ impl Sums {
         self.operations += outcome.operations;
         self.leaderships += outcome.leaderships;
         self.simulated_ms += outcome.simulated_ms;
+        self.rewritten_bytes += outcome.rewritten_bytes;
         for fault in &outcome.faults {
             *self.faults.entry(fault.name.clone()).or_default() += 1;
         }
@@ -167,11 +177,24 @@ impl Sums {
         }
     }
 
+    fn interrupted_rewrites(&self) -> usize {
+        self.faults.get(POWER_CUT_IN_REWRITE).copied().unwrap_or(0)
+    }
+
+    fn lacks_rewriting(&self) -> bool {
+        let runs = self
+            .traces
+            .keys()
+            .filter(|(scenario, ..)| *scenario == Scenario::Crashes);
+        runs.count() >= REWRITING_RUNS
+            && (self.rewritten_bytes == 0 || self.interrupted_rewrites() == 0)
+    }
+
     /// `PASS` requires at least one clean run, and no broken or inconclusive one.
     pub(crate) fn verdict(&self) -> &'static str {
         match (self.broken.is_empty(), self.unknown.is_empty()) {
             (false, _) => "FAIL",
-            (true, true) if self.clean > 0 => "PASS",
+            (true, true) if self.clean > 0 && !self.lacks_rewriting() => "PASS",
             (true, _) => "UNKNOWN",
         }
     }
@@ -180,7 +203,7 @@ impl Sums {
         let runs = self.clean + (self.unknown.len() + self.broken.len()) as u64;
         format!(
             "runs={runs} clean={} unknown={} broken={} replayed={} operations={} leaderships={} \
-             faults={} simulated_hours={:.1} runs_per_minute={:.0}",
+             faults={} rewritten_bytes={} interrupted_rewrites={} simulated_hours={:.1} runs_per_minute={:.0}",
             self.clean,
             self.unknown.len(),
             self.broken.len(),
@@ -188,6 +211,8 @@ impl Sums {
             self.operations,
             self.leaderships,
             self.faults.values().sum::<usize>(),
+            self.rewritten_bytes,
+            self.interrupted_rewrites(),
             self.simulated_ms as f64 / 3_600_000.0,
             runs as f64 * 60.0 / took.as_secs_f64().max(0.001),
         )

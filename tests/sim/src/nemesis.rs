@@ -8,8 +8,9 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
 use crate::calls::Request;
+use crate::damage;
 use crate::network::Host;
-use crate::node::{End, PARTITIONS, SHARED};
+use crate::node::{End, Node, PARTITIONS, SHARED};
 use crate::run::{NODES, Run};
 
 /// Time between two faults, and duration of a fault. Milliseconds.
@@ -21,6 +22,9 @@ const DOOM_MS: std::ops::Range<u64> = 1..15;
 /// Duration of a pause of followers: longer than the lease of their leader. Milliseconds.
 const SLOW_FOLLOWERS_MS: std::ops::Range<u64> = 800..1_400;
 const HOUR_MS: i64 = 3_600_000;
+/// The operations of the tables that succeed between the beginning of a rewrite and a power cut. The last ones delete old files.
+const REWRITE_OPERATIONS: std::ops::Range<u64> = 0..7;
+pub(crate) const POWER_CUT_IN_REWRITE: &str = "power-cut-in-rewrite";
 
 /// A scheduled action: the beginning or the end of a fault.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +43,7 @@ pub(crate) struct Nemesis {
     /// due time.
     actions: std::collections::BTreeMap<(u64, u64), Action>,
     count: u64,
-    /// The only node that loses segments.
+    /// The only node whose files are damaged, because the guarantee only covers a minority of replicas.
     rotten: Option<usize>,
     is_background: bool,
 }
@@ -76,6 +80,7 @@ impl Nemesis {
 
     pub(crate) fn act(&mut self, run: &mut Run) {
         let now = run.time.now_ms();
+        self.cut_power_in_rewrites(run, now);
         while let Some(entry) = self.actions.first_entry() {
             if entry.key().0 > now {
                 return;
@@ -102,6 +107,9 @@ impl Nemesis {
                 .store(2, Ordering::Relaxed),
             Action::Inject => {
                 self.inject(run, now);
+                if !self.is_background {
+                    self.disturb_rewriting(run, now);
+                }
                 let gap = run.rng.random_range(match self.is_background {
                     true => BACKGROUND_GAP_MS,
                     false => GAP_MS,
@@ -243,26 +251,68 @@ impl Nemesis {
         self.plan(cut + 3_000, Action::Heal);
     }
 
-    /// Kills a node and deletes one of its segments. It is always the same node, because the guarantee only covers a
-    /// minority of replicas.
-    fn lose_segment(&mut self, run: &mut Run, until: u64) {
-        let at = *self
+    fn rotten_node(&mut self, run: &mut Run) -> usize {
+        *self
             .rotten
-            .get_or_insert_with(|| run.rng.random_range(0..run.nodes.len()));
+            .get_or_insert_with(|| run.rng.random_range(0..run.nodes.len()))
+    }
+
+    /// Kills a node and deletes one of its segments.
+    fn lose_segment(&mut self, run: &mut Run, until: u64) {
+        let at = self.rotten_node(run);
         if !run.nodes[at].is_running() {
             return;
         }
         run.end(at, End::Kill);
-        let number = run.rng.random_range(0..usize::MAX);
-        if run.nodes[at]
-            .directory
-            .tables
-            .lose_some_segment(number)
-            .is_some()
+        let Node {
+            machine, directory, ..
+        } = &run.nodes[at];
+        if machine
+            .damage
+            .lock()
+            .lose_segment(&directory.tables, &mut run.rng)
         {
             run.note_fault("lost-segment", until);
         }
         self.plan(until, Action::Start(at));
+    }
+
+    /// These faults take effect later, so they come in addition to the others.
+    fn disturb_rewriting(&mut self, run: &mut Run, now: u64) {
+        if run.rng.random_ratio(1, 6) {
+            let at = run.rng.random_range(0..run.nodes.len());
+            let operations = run.rng.random_range(REWRITE_OPERATIONS);
+            run.nodes[at]
+                .directory
+                .tables
+                .stop_in_next_rewrite(operations);
+        }
+        if run.rng.random_ratio(1, 12) {
+            let at = self.rotten_node(run);
+            let Node {
+                machine, directory, ..
+            } = &run.nodes[at];
+            if machine
+                .damage
+                .lock()
+                .flip_bit(&directory.tables, &mut run.rng)
+            {
+                run.note_fault("flipped-bit", now);
+            }
+        }
+    }
+
+    /// Cuts the power of the nodes whose tables have just stopped.
+    fn cut_power_in_rewrites(&mut self, run: &mut Run, now: u64) {
+        for at in 0..run.nodes.len() {
+            if run.nodes[at].directory.tables.is_stopped() {
+                let until = now + run.rng.random_range(LASTS_MS) / 4;
+                run.note_fault(POWER_CUT_IN_REWRITE, until);
+                let keeps_sectors = run.rng.random_bool(0.5);
+                run.end(at, End::PowerCut { keeps_sectors });
+                self.plan(until, Action::Start(at));
+            }
+        }
     }
 
     fn pause(&mut self, run: &mut Run, until: u64) {
@@ -320,6 +370,7 @@ impl Nemesis {
     pub(crate) fn heal_all(self, run: &mut Run) {
         run.network.heal();
         for at in 0..run.nodes.len() {
+            run.nodes[at].directory.tables.cancel_faults();
             run.nodes[at].resume();
             run.nodes[at]
                 .machine
@@ -334,7 +385,22 @@ impl Nemesis {
                 );
             }
             run.start(at);
+            reveal_flipped_bits(run, at);
         }
+    }
+}
+
+/// Lets a node find its damage before the final reads. The restart empties its caches.
+fn reveal_flipped_bits(run: &mut Run, at: usize) {
+    let flipped = run.nodes[at].machine.damage.lock().take_flipped();
+    if flipped.is_empty() {
+        return;
+    }
+    run.end(at, End::Kill);
+    run.start(at);
+    let node = &run.nodes[at];
+    if let Some(storage) = node.storage() {
+        node.enter(async { damage::scrub(storage, &flipped) });
     }
 }
 

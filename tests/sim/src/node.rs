@@ -21,6 +21,7 @@ use tokio::time::sleep;
 
 use crate::calls::{Call, Request, handle, refused};
 use crate::clients::producers::WINDOW_MS;
+use crate::damage::Damage;
 use crate::directory::Directory;
 use crate::member::Member;
 use crate::network::{Arrival, Host, Network, SimConnector};
@@ -63,6 +64,8 @@ pub(crate) struct Node {
     /// Interval at which the node runs, if it is starved. Milliseconds.
     burst_interval_ms: Option<u64>,
     is_doomed: bool,
+    /// By the processes that have ended.
+    rewritten_bytes: u64,
 }
 
 /// State of a machine that survives its processes.
@@ -75,6 +78,9 @@ pub(crate) struct Machine {
     pub(crate) clock_off_ms: AtomicI64,
     /// The reason, if the node stopped by itself.
     pub(crate) failure: Mutex<Option<String>>,
+    pub(crate) damage: Mutex<Damage>,
+    /// The time from which storage may write shared segments. Milliseconds.
+    shares_from_ms: u64,
     /// Whether compaction removes old deletions.
     drops_deletions: bool,
     time: Time,
@@ -83,6 +89,7 @@ pub(crate) struct Machine {
 struct Running {
     runtime: Runtime,
     process: Arc<Process>,
+    storage: Storage,
 }
 
 /// The state that the tasks of one start share.
@@ -125,12 +132,15 @@ impl Node {
         time: Time,
         drops_deletions: bool,
         has_metadata: bool,
+        shares_from_ms: u64,
     ) -> Self {
         let machine = Machine {
             disk_ms_max: AtomicU64::new(2),
             sync_ms: AtomicU64::new(0),
             clock_off_ms: AtomicI64::new(0),
             failure: Mutex::default(),
+            damage: Mutex::default(),
+            shares_from_ms,
             drops_deletions,
             time,
         };
@@ -145,6 +155,7 @@ impl Node {
             paused_ms: None,
             burst_interval_ms: None,
             is_doomed: false,
+            rewritten_bytes: 0,
         }
     }
 
@@ -158,6 +169,15 @@ impl Node {
 
     pub(crate) fn raft(&self) -> Option<&Arc<RaftNode>> {
         self.running.as_ref().map(|running| &running.process.raft)
+    }
+
+    pub(crate) fn storage(&self) -> Option<&Storage> {
+        self.running.as_ref().map(|running| &running.storage)
+    }
+
+    pub(crate) fn rewritten_bytes(&self) -> u64 {
+        let usage = self.storage().map(Storage::usage).unwrap_or_default();
+        self.rewritten_bytes + usage.rewritten_bytes
     }
 
     pub(crate) fn member(&self) -> Option<&Arc<Member>> {
@@ -185,8 +205,8 @@ impl Node {
     }
 
     /// Whether the disk has failed or is about to fail.
-    pub(crate) const fn is_doomed(&self) -> bool {
-        self.is_doomed
+    pub(crate) fn is_doomed(&self) -> bool {
+        self.is_doomed || self.directory.tables.is_stopped()
     }
 
     /// Advances the time of the node by one millisecond.
@@ -254,6 +274,10 @@ impl Node {
         *self.machine.failure.lock() = None;
         let storage = self.directory.open(&self.machine.time, rng.random());
         let storage = storage.context("storage does not open")?;
+        let machine = Arc::clone(&self.machine);
+        storage.on_damage(Box::new(move |group, error| {
+            machine.damage.lock().on_found(group, error);
+        }));
         let identity = storage.adopt_identity(CLUSTER, self.id);
         let identity = identity.context("the identity is not stored")?;
         let connector = SimConnector {
@@ -271,7 +295,11 @@ impl Node {
         let raft = runtime.block_on(async {
             RaftNode::start(config, storage.clone(), identity, Arc::new(connector))
         });
-        runtime.spawn(step_storage(Arc::clone(&machine), storage, rng.random()));
+        runtime.spawn(step_storage(
+            Arc::clone(&machine),
+            storage.clone(),
+            rng.random(),
+        ));
         let process = Arc::new(Process {
             raft: Arc::clone(&raft),
             machine: Arc::clone(&machine),
@@ -297,7 +325,11 @@ impl Node {
         runtime.spawn(keep_retention(Arc::clone(&raft), Arc::clone(&machine)));
         runtime.spawn(keep_compacted(Arc::clone(&raft), Arc::clone(&machine)));
         runtime.spawn(watch_failure(Arc::clone(&raft), machine));
-        self.running = Some(Running { runtime, process });
+        self.running = Some(Running {
+            runtime,
+            process,
+            storage,
+        });
         Ok(())
     }
 
@@ -319,6 +351,7 @@ impl Node {
             End::Kill => self.network.close(self.host()),
             End::PowerCut { .. } => self.network.power_off(self.host()),
         }
+        self.rewritten_bytes = self.rewritten_bytes();
         self.running = None;
         self.paused_ms = None;
         let (style, kept) = match end {
@@ -439,6 +472,9 @@ async fn step_storage(machine: Arc<Machine>, storage: Storage, seed: u64) {
         if worker == Worker::Writer && sync_ms > 0 {
             // Simulated time.
             sleep(Duration::from_millis(sync_ms)).await;
+        }
+        if machine.time.now_ms() >= machine.shares_from_ms {
+            storage.enable_shared_segments();
         }
         storage.step_worker(worker);
     }

@@ -43,6 +43,10 @@ const CHECK_INTERVAL_MS: u64 = 10;
 const BACKGROUND_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time after which a node that has stopped is started again. Milliseconds.
 const RESTART_DELAY_MS: u64 = 800;
+/// With one in this many seeds, the nodes begin with the files of format level 3.
+const UPGRADE_ONE_IN: u64 = 3;
+/// The time at which such a node changes to shared segments. Milliseconds.
+const UPGRADE_MS: std::ops::Range<u64> = 3_000..18_000;
 /// Part of the refusal of an empty node that starts while its previous process still seems to respond.
 const SECOND_PROCESS: &str = "another process with the node ID";
 /// Part of the refusal of a node by a peer that knows another data directory of it.
@@ -70,6 +74,7 @@ pub(crate) struct Outcome {
     /// Number of observed leaderships in all groups.
     pub(crate) leaderships: usize,
     pub(crate) simulated_ms: u64,
+    pub(crate) rewritten_bytes: u64,
 }
 
 type Tails = Arc<Mutex<BTreeMap<RaftGroupId, Offset>>>;
@@ -113,12 +118,17 @@ impl Run {
         let drops_deletions = seed.is_multiple_of(2);
         let has_metadata = scenario.loses_disks();
         let node = |id| {
+            let shares_from_ms = match seed.is_multiple_of(UPGRADE_ONE_IN) {
+                true => rng.random_range(UPGRADE_MS),
+                false => 0,
+            };
             Node::new(
                 id,
                 network.clone(),
                 time.clone(),
                 drops_deletions,
                 has_metadata,
+                shares_from_ms,
             )
         };
         Ok(Self {
@@ -156,6 +166,7 @@ impl Run {
         self.field.end();
         let report = self.recover_and_judge();
         self.note_findings(&report);
+        self.note_unexpected_damage();
         let mut operations = self.record.len();
         for record in std::mem::take(&mut self.lost_clusters).into_values() {
             let mut report = judge(&record.history(), &Contract::default());
@@ -171,8 +182,19 @@ impl Run {
             operations,
             leaderships: self.leaders.len(),
             simulated_ms: self.time.now_ms(),
+            rewritten_bytes: self.nodes.iter().map(Node::rewritten_bytes).sum(),
             broken: self.broken.clone(),
             faults: self.faults.clone(),
+        }
+    }
+
+    fn note_unexpected_damage(&mut self) {
+        let found = self.nodes.iter().find_map(|node| {
+            let damage = node.machine.damage.lock().unexpected.take()?;
+            Some(format!("node {}: {damage}", node.id))
+        });
+        if let Some(what) = found {
+            self.break_promise("unexpected-damage", what);
         }
     }
 
@@ -447,6 +469,11 @@ impl Run {
             tail.is_some() && progress_in(group) >= tail && common(starts).is_some() && is_complete
         }) && progress_in(COORDINATOR) > Some(0)
             && common(self.nodes.iter().map(metadata)).is_some()
+            && self
+                .nodes
+                .iter()
+                .filter_map(Node::storage)
+                .all(|storage| storage.damaged_groups().is_empty())
     }
 
     /// Requests the end of each log until a confirmed leader responds.

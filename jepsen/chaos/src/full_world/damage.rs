@@ -1,5 +1,6 @@
 //! Damage to the files of one node.
 
+use std::fs;
 use std::time::Duration;
 
 use flotilla_chaos_cluster::{CANDIDATES, Damage, DamageError, FileCorruptor, FileDamage, NodeId};
@@ -13,8 +14,23 @@ use crate::fault::Fault;
 const LIFE: Duration = Duration::from_secs(2);
 /// Maximum number of attempts to damage a file. A running node deletes files, so a chosen file may no longer exist.
 const TRIES_MAX: usize = 20;
+/// Part of the message of a node that has found a damaged replica.
+const DAMAGE_FOUND: &str = "stored entries are damaged";
 
 impl Site {
+    /// One line for each node that has found damage which no fault has caused. A rebuild hides it from the clients.
+    pub(super) fn unexpected_damage(&self) -> Vec<String> {
+        let logs = self.cluster.log_files().into_iter();
+        logs.filter(|(id, _)| !self.damaged.contains(id))
+            .filter_map(|(id, file)| {
+                let bytes = fs::read(file).ok()?;
+                let log = String::from_utf8_lossy(&bytes);
+                let line = log.lines().find(|line| line.contains(DAMAGE_FOUND))?;
+                Some(format!("unexpected damage on {}: {line}", id.name()))
+            })
+            .collect()
+    }
+
     /// Damages files of the only node that may be damaged. Unless the fault affects a running node, its power is cut,
     /// and it stays down until the fault ends.
     pub(super) async fn inject_into_files(
@@ -46,6 +62,7 @@ impl Site {
             self.cluster.power_cut(&[hit]).await?;
         }
         self.tainted = Some(hit);
+        self.damaged.insert(hit);
         let mut damaged_files = Vec::new();
         for _ in 0..count {
             let mut outcome = corrupt(&mut corruptor, &data, damage);

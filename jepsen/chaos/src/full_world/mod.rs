@@ -15,6 +15,7 @@ mod operator;
 mod other_cluster;
 mod partial_failure;
 mod restart;
+mod rewriting;
 mod rules;
 mod site;
 mod upgrade;
@@ -66,6 +67,12 @@ const SETTINGS: [(&str, &str); 11] = [
     ("outbound.allowed_networks", "\"127.0.0.1\""),
 ];
 
+/// Frequent purges leave deleted entries in most shared segments, and frequent erasures rewrite these.
+const REWRITING_SETTINGS: [(&str, &str); 2] = [
+    ("raft.image_entries", "50"),
+    ("storage.erase_within_ms", "10000"),
+];
+
 /// Options for the nodes of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeOptions {
@@ -77,6 +84,8 @@ pub struct NodeOptions {
     pub settings: Vec<(String, String)>,
     /// The binary with which the nodes start. Each rolling restart upgrades one of them.
     pub upgrade_from: Option<PathBuf>,
+    /// Whether the nodes rewrite segments often. The run then fails if they rewrite nothing.
+    pub must_rewrite: bool,
 }
 
 /// A cluster whose disks and links can fail. The nodes are stopped when this value is dropped.
@@ -86,6 +95,7 @@ pub struct FullWorld {
     node_count: usize,
     kinds: Vec<FaultKind>,
     has_images: bool,
+    must_rewrite: bool,
     _directory: TempDir,
 }
 
@@ -145,6 +155,7 @@ impl FullWorld {
             .tempdir()?;
         let settings = SETTINGS
             .iter()
+            .chain(REWRITING_SETTINGS.iter().filter(|_| options.must_rewrite))
             .filter(|(key, _)| {
                 let mut more = options.settings.iter();
                 !more.any(|(set, _)| set == key)
@@ -166,6 +177,7 @@ impl FullWorld {
             node_count,
             kinds: possible_kinds(disks, options, node_count),
             has_images: disks != DiskKind::Directory,
+            must_rewrite: options.must_rewrite,
             site: AsyncMutex::new(Site::new(cluster, seed, directory.path().join("copies"))),
             _directory: directory,
         };
@@ -267,6 +279,7 @@ impl World for FullWorld {
     }
 
     async fn begin(&self, fault: &Fault, rng: &mut StdRng) -> anyhow::Result<FaultNote> {
+        self.site.lock().await.sample_rewriting().await;
         let leader = match fault {
             Fault::KillLeader
             | Fault::MinorityLeader
@@ -366,6 +379,11 @@ impl World for FullWorld {
         let mut site = self.site.lock().await;
         let mut reported = site.cluster.panics();
         reported.extend(site.breaches.clone());
+        reported.extend(site.unexpected_damage());
+        site.sample_rewriting().await;
+        if self.must_rewrite && site.rewriting.bytes() < 1.0 {
+            reported.push("no node has rewritten a segment".to_owned());
+        }
         if site.is_upgrading() {
             reported.push("the upgrade is not complete".to_owned());
         }

@@ -1,5 +1,6 @@
 //! The state of the cluster during a run: the nodes in the seats, the active faults and the pending operations.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::{Context, bail};
@@ -8,6 +9,7 @@ use flotilla_checker::history::{Offset, TopicPartition};
 use flotilla_harness::http::{HttpRequest, ask_once};
 
 use super::operator::NodeRepair;
+use super::rewriting::Rewriting;
 use super::rules::Situation;
 use super::upgrade::Upgrade;
 use crate::fault::{Fault, FaultKind};
@@ -43,6 +45,9 @@ pub(super) struct Site {
     /// The only node whose files may be damaged. No other node is damaged until this one has been replaced, so that
     /// damage, including damage that has not been detected, is limited to a minority.
     pub(super) tainted: Option<NodeId>,
+    /// All nodes whose files a fault has damaged so far.
+    pub(super) damaged: BTreeSet<NodeId>,
+    pub(super) rewriting: Rewriting,
     /// Violated guarantees that concern operators, such as unexpected exits.
     pub(super) breaches: Vec<String>,
     /// The partitions in which records were or may have been deleted, and the offset below which this applies.
@@ -76,6 +81,8 @@ impl Site {
             begun: Vec::new(),
             repairs: Vec::new(),
             tainted: None,
+            damaged: BTreeSet::new(),
+            rewriting: Rewriting::default(),
             breaches: Vec::new(),
             deletions: Vec::new(),
             notes: Vec::new(),
@@ -158,6 +165,10 @@ impl Site {
         repairs.join(", ")
     }
 
+    pub(super) async fn sample_rewriting(&mut self) {
+        self.rewriting.sample(&self.cluster).await;
+    }
+
     /// The summed metrics of the nodes in one line.
     pub(super) async fn summary(&self) -> String {
         let mut sums = [0.0; FIGURES.len()];
@@ -173,7 +184,11 @@ impl Site {
         let reported: Vec<_> = reported
             .map(|(sum, (_, what))| format!("{sum:.0} {what}"))
             .collect();
-        let summary = format!("nodes since their last start: {}", reported.join(", "));
+        let summary = format!(
+            "nodes since their last start: {}; in the whole run: {:.0} bytes rewritten",
+            reported.join(", "),
+            self.rewriting.bytes()
+        );
         match self.cluster.network().late_ends() {
             0 => summary,
             late => format!("{summary}; the proxy has delivered {late} requests EndTxn late"),
