@@ -17,6 +17,7 @@ use flotilla_protocol::{ApiError, ClusterOrigin, ErrorReason, ReadMode};
 use flotilla_types::ErrorCode;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::codegen::http::Uri;
 use tonic::codegen::http::uri::Authority;
@@ -45,7 +46,8 @@ pub(crate) struct Channels {
 
 struct Connections {
     factory: ChannelFactory,
-    open: Mutex<HashMap<Box<str>, NodeChannel>>,
+    /// With the time of the last use.
+    open: Mutex<HashMap<Box<str>, (NodeChannel, Instant)>>,
 }
 
 /// The bootstrap addresses define the cluster, even if it is restored or created again. Other addresses must lead to the same one.
@@ -123,6 +125,8 @@ impl Channels {
 }
 
 impl Connections {
+    const UNUSED_MAX: Duration = Duration::from_secs(3_600);
+
     fn new(factory: ChannelFactory) -> Arc<Self> {
         let open = Mutex::default();
         Arc::new(Self { factory, open })
@@ -130,11 +134,15 @@ impl Connections {
 
     fn get(&self, address: &str) -> Result<NodeChannel, ClientError> {
         let mut open = self.open.lock();
-        if let Some(channel) = open.get(address) {
+        let now = Instant::now();
+        if let Some((channel, used_at)) = open.get_mut(address) {
+            *used_at = now;
             return Ok(channel.clone());
         }
         let channel = (self.factory)(address)?;
-        open.insert(address.into(), channel.clone());
+        // The new node may replace another one. Calls in progress keep their channels.
+        open.retain(|_, (_, used_at)| now < *used_at + Self::UNUSED_MAX);
+        open.insert(address.into(), (channel.clone(), now));
         Ok(channel)
     }
 }

@@ -104,6 +104,15 @@ impl ClusterView {
         self.topics.get(topic)
     }
 
+    /// Whether the topic did not exist according to the last response, or was not requested.
+    pub(crate) fn is_unknown(&self, topic: &TopicName) -> bool {
+        match self.topics.get(topic) {
+            Some(Ok(_)) => false,
+            Some(Err(error)) => error.code == ErrorCode::UnknownTopic,
+            None => true,
+        }
+    }
+
     /// The address of the partition's leader. `None` if no leader is known.
     pub(crate) fn leader_address(
         &self,

@@ -493,6 +493,10 @@ impl Metadata {
         self.topics.expire(|topic| {
             matches!(view.topic(topic), Some(Err(error)) if error.code == ErrorCode::UnknownTopic)
         });
+        known.failed.retain(|address| {
+            self.config.bootstrap.contains(address)
+                || view.node_addresses().any(|node| node == address)
+        });
         known.view = Arc::new(view);
         known.version = Version(known.version.0 + 1);
         known.asked_at = Some(Instant::now());

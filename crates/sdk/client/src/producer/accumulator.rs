@@ -187,6 +187,10 @@ impl Accumulator {
         self.batch_count
     }
 
+    pub(super) fn batch_count(&self) -> u64 {
+        self.batch_count
+    }
+
     /// Refuses further records with `error`. Records that were already accepted are still sent.
     pub(super) fn end(&mut self, error: ClientError) {
         self.end.get_or_insert(error);

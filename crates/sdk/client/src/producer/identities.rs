@@ -12,6 +12,7 @@ use flotilla_protocol::v1;
 use flotilla_types::{
     ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, SourcePosition, TopicName,
 };
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
@@ -23,7 +24,7 @@ use crate::core::{Core, Repeat};
 pub(super) struct Identities {
     core: Arc<Core>,
     owner: Option<ProducerOwner>,
-    first: OnceCell<Identity>,
+    first: Mutex<Arc<OnceCell<Identity>>>,
 }
 
 impl Identities {
@@ -31,7 +32,7 @@ impl Identities {
         Self {
             core,
             owner,
-            first: OnceCell::new(),
+            first: Mutex::default(),
         }
     }
 
@@ -53,9 +54,15 @@ impl Identities {
         }
     }
 
+    /// Partitions that begin from now on share a new identity.
+    pub(super) fn renew_first(&self) {
+        *self.first.lock() = Arc::default();
+    }
+
     async fn first(&self, deadline: Instant) -> Result<Identity, ClientError> {
         let allocate = || self.another(deadline);
-        let first = timeout_at(deadline, self.first.get_or_try_init(allocate)).await;
+        let shared = Arc::clone(&self.first.lock());
+        let first = timeout_at(deadline, shared.get_or_try_init(allocate)).await;
         // The task that sent the request for this partition may have a later deadline.
         let late = |_| {
             ApiError::new(

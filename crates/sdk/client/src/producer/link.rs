@@ -112,6 +112,7 @@ impl Links {
         let channel = (self.core.channels.get(&route.address))
             .map_err(|error| ApiError::new(ErrorCode::LeaderNotAvailable, error.to_string()))?;
         let link = Arc::new(Link::open(channel, route.clone(), Arc::clone(&self.core)));
+        links.retain(|_, link| !link.is_broken());
         links.insert(key, Arc::clone(&link));
         Ok(link)
     }

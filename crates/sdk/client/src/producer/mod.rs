@@ -74,7 +74,7 @@ struct Shared {
     identities: Arc<Identities>,
     failures: Arc<FirstError>,
     topics: RwLock<HashMap<TopicName, Arc<TopicQueues>>>,
-    /// One per partition. They end when the producer is dropped.
+    /// One per partition. They end when the producer is dropped, or after their topic was deleted.
     senders: Mutex<Senders>,
 }
 
@@ -171,8 +171,31 @@ impl Shared {
             return Arc::clone(queues);
         }
         let mut topics = self.topics.write();
+        self.remove_deleted(&mut topics);
         let queues = topics.entry(topic.clone());
         Arc::clone(queues.or_insert_with(|| Arc::new(TopicQueues::new())))
+    }
+
+    /// Ends the queues and senders of deleted topics.
+    fn remove_deleted(&self, topics: &mut HashMap<TopicName, Arc<TopicQueues>>) {
+        // The queues of a job's owner remember that it was fenced.
+        if self.config.owner.is_some() {
+            return;
+        }
+        let view = self.core.metadata.view();
+        // Each `send` in progress has a reference.
+        let deleted = topics.extract_if(|topic, queues| {
+            view.is_unknown(topic)
+                && Arc::get_mut(queues).is_some()
+                && queues.all().iter().all(|queue| queue.is_settled())
+        });
+        for (_, queues) in deleted {
+            // The topic may exist after all. With the same identity, it would take new batches for duplicates.
+            self.identities.renew_first();
+            for queue in queues.all() {
+                queue.end(closed());
+            }
+        }
     }
 
     fn partition_queue(
@@ -193,6 +216,11 @@ impl Shared {
             PartitionQueue::new(topic.clone(), partition, self.batch_limits())
         });
         if is_new {
+            while let Some(ended) = senders.try_join_next() {
+                if let Err(error) = ended {
+                    tracing::error!(%error, "the sender of a partition has failed");
+                }
+            }
             senders.spawn(self.sender(Arc::clone(&partition_queue)).run());
         }
         Ok(partition_queue)

@@ -81,6 +81,12 @@ impl PartitionQueue {
             .expect("the sending half lives in self");
     }
 
+    /// Whether all batches were acknowledged or have failed.
+    pub(super) fn is_settled(&self) -> bool {
+        let batch_count = self.accumulator.lock().batch_count();
+        *self.settled_before.borrow() >= batch_count
+    }
+
     pub(super) fn note_settled(&self, before: u64) {
         self.settled_before.send_replace(before);
     }

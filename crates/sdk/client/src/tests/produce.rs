@@ -377,3 +377,27 @@ async fn records_for_a_deleted_topic_fail() {
     assert_eq!(error.code(), ErrorCode::UnknownTopic);
     assert!(error.is_definite());
 }
+
+#[tokio::test]
+async fn topic_that_seemed_deleted_loses_no_record() {
+    let cluster = FakeCluster::start(1, 1).await;
+    let producer = producer(&cluster, one_by_one()).await;
+    drop(send(&producer, "before").await);
+    producer.flush().await.unwrap();
+
+    let hidden = cluster.state().topics.remove(TOPIC).unwrap();
+    cluster.state().add_topic("other", 1);
+    let other = crate::TopicName::parse("other").unwrap();
+    let record = ProducerRecord::new(other, "x");
+    drop(producer.send(record).await.unwrap());
+    cluster.state().topics.insert(TOPIC.to_owned(), hidden);
+
+    drop(send(&producer, "after").await);
+    producer.close().await.unwrap();
+    assert_eq!(cluster.values(0), ["before", "after"]);
+    assert_eq!(
+        cluster.state().producer_ids,
+        2,
+        "the first queue was removed"
+    );
+}
