@@ -1,11 +1,14 @@
 //! Clients can send any request to any node.
 
+use std::time::Duration;
+
 use flotilla_client::{ErrorCode, Offset, OffsetSpec, PartitionIndex, ProducerConfig};
 use flotilla_harness::cluster::{Cluster, ClusterOptions, next_port};
 use flotilla_harness::phase::phase;
 use flotilla_harness::replicas::wait_for_leader;
 use flotilla_harness::workload::{Writing, read_whole, write};
 use flotilla_protocol::v1;
+use futures::StreamExt;
 
 use crate::support::raw_api::{RawNode, record_request};
 use crate::support::topics::{FIRST, create, name};
@@ -157,4 +160,34 @@ async fn request_without_forwarding_gets_the_leader_in_its_error() {
         .await
         .unwrap();
     assert_eq!(Offset::new(stored.base_offset), Offset::ZERO);
+}
+
+/// Goal: after a pause in which its pipeline has ended, a stream still knows the outcome of the previous batch.
+#[tokio::test(flavor = "multi_thread")]
+async fn stream_continues_in_order_after_a_pause() {
+    const PAUSE: Duration = Duration::from_secs(3);
+    let cluster = Cluster::start(1).await;
+    let topic = name("orders");
+    create(&cluster.client().await, &topic, 1, 1).await;
+    let requests = [false, true].map(|after_previous| v1::ProduceRequest {
+        after_previous: Some(after_previous),
+        ..record_request(&topic, FIRST, "x")
+    });
+    let stream = futures::stream::iter(requests).then(|request| async move {
+        if request.after_previous() {
+            tokio::time::sleep(PAUSE).await;
+        }
+        request
+    });
+    let node = RawNode::of(&cluster.nodes()[0]);
+    let mut responses = node
+        .producer()
+        .produce_stream(stream)
+        .await
+        .unwrap()
+        .into_inner();
+    for offset in 0..2 {
+        let response = responses.message().await.unwrap().unwrap();
+        assert_eq!((response.error, response.base_offset), (None, offset));
+    }
 }

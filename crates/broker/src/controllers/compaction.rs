@@ -85,6 +85,8 @@ impl Compactor {
         if self.node.state().format_level() < LEVEL {
             return;
         }
+        self.without_room
+            .retain(|group| self.node.raft.has_opened(*group));
         let mut partitions = led_partitions(&self.node);
         for (id, partition, config) in &partitions {
             if !config.cleanup_policy.compacts() && self.is_to_load(*id, partition) {

@@ -42,6 +42,14 @@ struct Open {
     arrived: Arc<Notify>,
 }
 
+/// A new entry replaces those for which neither a caller nor an owner waits.
+fn open_for<'a>(jobs: &'a mut HashMap<JobName, Open>, job: &JobName) -> &'a mut Open {
+    if !jobs.contains_key(job) {
+        jobs.retain(|_, open| !open.replies.is_empty() || Arc::strong_count(&open.arrived) > 1);
+    }
+    jobs.entry(job.clone()).or_default()
+}
+
 /// Removes a question when its caller no longer waits.
 struct Asking<'a> {
     questions: &'a Questions,
@@ -69,7 +77,7 @@ impl Questions {
         // A reply to an earlier leader must not match.
         let number = rand::random();
         let mut jobs = self.jobs.lock();
-        let open = jobs.entry(job.clone()).or_default();
+        let open = open_for(&mut jobs, job);
         if open.replies.len() >= JOB_QUESTIONS_MAX {
             let message = format!("job {job} has too many unanswered questions: retry later");
             return Err(ApiError::new(ErrorCode::Overloaded, message));
@@ -89,7 +97,7 @@ impl Questions {
         loop {
             let arrived = {
                 let mut jobs = self.jobs.lock();
-                let open = jobs.entry(job.clone()).or_default();
+                let open = open_for(&mut jobs, job);
                 if !open.waiting.is_empty() {
                     return open.waiting.drain(..).collect();
                 }

@@ -10,7 +10,8 @@
 //! [`RetryGate`] does.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::pin::pin;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use flotilla_compute::Share;
@@ -22,6 +23,7 @@ use flotilla_state::partition::Rejection;
 use flotilla_types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicName};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
@@ -44,6 +46,18 @@ use crate::core::standing;
 
 /// Delay before another attempt, so that a leader can be elected.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
+/// A pipeline ends after a whole interval without a request, because it takes tens of kilobytes.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The same with a stream to another node, which takes a round trip to open again.
+const FORWARDING_IDLE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The entrance of a pipeline. Requests are sent under its lock, so none is lost when the pipeline ends.
+pub(super) enum Inlet {
+    /// A channel allocates space for many requests at once, so they are boxed.
+    Running(mpsc::Sender<Box<Arrival>>),
+    /// The next request starts a pipeline with this gate.
+    Idle(RetryGate),
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PipelineKey {
@@ -80,11 +94,12 @@ struct Target {
 type PendingOutcome = BoxFuture<'static, Outcome>;
 
 impl Pipeline {
-    pub(crate) fn new(
+    pub(super) fn new(
         service: &ProduceService,
         origin: Origin,
         key: PipelineKey,
         recipient: Recipient,
+        gate: RetryGate,
     ) -> Self {
         Self {
             node: Arc::clone(&service.node),
@@ -99,12 +114,18 @@ impl Pipeline {
             target: None,
             forward: None,
             chain: AppendChain::default(),
-            gate: RetryGate::default(),
+            gate,
         }
     }
 
-    /// Runs until all requests have a response and no more can arrive, or the client has disconnected.
-    pub(crate) async fn run(mut self, mut arrivals: mpsc::Receiver<Arrival>) {
+    /// Runs until all requests have a response and no more can arrive, the client has disconnected, or it is idle.
+    pub(super) async fn run(
+        mut self,
+        mut arrivals: mpsc::Receiver<Box<Arrival>>,
+        inlet: Weak<Mutex<Inlet>>,
+    ) {
+        let mut idle_check = pin!(sleep(IDLE_INTERVAL));
+        let mut was_used = false;
         let mut more = true;
         while more || !self.in_flight.is_empty() || !self.backlog.is_empty() {
             if self.recipient.is_closed() {
@@ -118,11 +139,47 @@ impl Pipeline {
                 biased;
                 Some(finished) = self.in_flight.next_finished() => self.on_finished(finished).await,
                 arrival = arrivals.recv(), if more => match arrival {
-                    Some(arrival) => self.start(arrival).await,
+                    Some(arrival) => {
+                        was_used = true;
+                        self.start(*arrival).await;
+                    }
                     None => more = false,
                 },
+                () = &mut idle_check, if self.in_flight.is_empty() => {
+                    if !was_used && self.try_suspend(&mut arrivals, &inlet) {
+                        return;
+                    }
+                    was_used = false;
+                    idle_check.as_mut().reset(Instant::now() + self.idle_interval());
+                }
             }
         }
+    }
+
+    fn idle_interval(&self) -> Duration {
+        if self.forward.is_some() {
+            FORWARDING_IDLE_INTERVAL
+        } else {
+            IDLE_INTERVAL
+        }
+    }
+
+    /// Leaves the gate for the next pipeline. Returns false if a request has just arrived, or the stream is ending.
+    fn try_suspend(
+        &mut self,
+        arrivals: &mut mpsc::Receiver<Box<Arrival>>,
+        inlet: &Weak<Mutex<Inlet>>,
+    ) -> bool {
+        let Some(inlet) = inlet.upgrade() else {
+            return false;
+        };
+        let mut inlet = inlet.lock();
+        if let Ok(arrival) = arrivals.try_recv() {
+            self.backlog.push_back(*arrival);
+            return false;
+        }
+        *inlet = Inlet::Idle(std::mem::take(&mut self.gate));
+        true
     }
 
     async fn on_finished(&mut self, finished: Finished) {

@@ -11,6 +11,8 @@ use flotilla_protocol::limits::GRPC_MESSAGE_BYTES_MAX;
 use flotilla_protocol::v1::produce_request::Payload;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, PartitionIndex, TopicName};
+use parking_lot::Mutex;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
 
@@ -19,7 +21,7 @@ use super::reply::{Recipient, Reply, ResponseSender};
 use crate::api::records::arrival::{Arrival, Parsed, Room};
 use crate::api::records::paced::written_bytes;
 use crate::api::records::payload;
-use crate::api::records::pipeline::{Pipeline, PipelineKey};
+use crate::api::records::pipeline::{Inlet, Pipeline, PipelineKey};
 use crate::api::records::produce::ProduceService;
 use crate::api::records::retry_gate::{RetryGate, Succession};
 use crate::api::work_quota;
@@ -57,7 +59,7 @@ pub(crate) struct Dispatch {
 }
 
 struct PipelineHandle {
-    arrivals: mpsc::Sender<Arrival>,
+    inlet: Arc<Mutex<Inlet>>,
     /// Each request in the pipeline holds a clone.
     busy: Arc<()>,
 }
@@ -147,7 +149,8 @@ impl Dispatch {
             name: parsed.name,
             index,
         };
-        let pipeline = self.pipeline(key);
+        let pipeline = self.pipeline(key.clone());
+        let inlet = Arc::clone(&pipeline.inlet);
         succession.is_pipelined = !pipeline.is_idle();
         let mut arrival = Arrival {
             payload: parsed.payload,
@@ -167,7 +170,7 @@ impl Dispatch {
             Ok(room) => arrival.room = Some(room),
             Err(error) => arrival.give_up(error),
         }
-        if let Err(refused) = pipeline.arrivals.try_send(arrival) {
+        if let Err(refused) = self.send(key, &inlet, Box::new(arrival)) {
             let reply = refused.into_inner().into_reply();
             reply.send(Some(index), Err(shutting_down())).await;
         }
@@ -243,24 +246,40 @@ impl Dispatch {
         if self.pipelines.len() >= 2 * self.slot_count {
             self.pipelines.retain(|_, pipeline| !pipeline.is_idle());
         }
-        self.pipelines.entry(key).or_insert_with_key(|key| {
-            // The producer has the same number of slots, so a pipeline is never full.
-            let (arrivals, receiver) = mpsc::channel(self.slot_count);
-            let pipeline = Pipeline::new(
-                &self.service,
-                self.origin.clone(),
-                key.clone(),
-                self.recipient.clone(),
-            );
-            let running = pipeline.run(receiver);
-            match &self.starter {
-                Some(starter) => starter.start(Box::pin(running)),
-                None => drop(self.service.node.tasks.spawn(running)),
-            }
-            PipelineHandle {
-                arrivals,
-                busy: Arc::default(),
-            }
+        self.pipelines.entry(key).or_insert_with(|| PipelineHandle {
+            inlet: Arc::new(Mutex::new(Inlet::Idle(RetryGate::default()))),
+            busy: Arc::default(),
         })
+    }
+
+    /// Starts the pipeline if it does not run.
+    fn send(
+        &self,
+        key: PipelineKey,
+        inlet: &Arc<Mutex<Inlet>>,
+        arrival: Box<Arrival>,
+    ) -> Result<(), TrySendError<Box<Arrival>>> {
+        let mut current = inlet.lock();
+        let gate = match &mut *current {
+            Inlet::Running(arrivals) => return arrivals.try_send(arrival),
+            Inlet::Idle(gate) => std::mem::take(gate),
+        };
+        // The producer has the same number of slots, so a pipeline is never full.
+        let (arrivals, receiver) = mpsc::channel(self.slot_count);
+        let pipeline = Pipeline::new(
+            &self.service,
+            self.origin.clone(),
+            key,
+            self.recipient.clone(),
+            gate,
+        );
+        let running = pipeline.run(receiver, Arc::downgrade(inlet));
+        match &self.starter {
+            Some(starter) => starter.start(Box::pin(running)),
+            None => drop(self.service.node.tasks.spawn(running)),
+        }
+        let sent = arrivals.try_send(arrival);
+        *current = Inlet::Running(arrivals);
+        sent
     }
 }
