@@ -10,6 +10,8 @@ use flotilla_state::metadata::{self, MetadataState};
 use flotilla_types::{NodeId, Offset, PartitionId, RaftGroupId, TopicId};
 use futures::StreamExt;
 use futures::future::join_all;
+use tokio::task::unconstrained;
+use tokio::time::{Instant, timeout_at};
 
 use super::service::leader_message;
 use crate::core::majority;
@@ -19,6 +21,8 @@ use crate::core::peers::call_peer;
 
 /// Timeout for another node to report its state.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for new leaders to apply their logs. It is for all partitions together.
+const SETTLE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Maximum number of partitions that are examined concurrently.
 const CONCURRENT_MAX: usize = 64;
 
@@ -46,10 +50,11 @@ pub(crate) async fn all_statuses(node: &Node) -> (Arc<MetadataState>, Vec<v1::Pa
 /// The partitions of which this node has a replica, according to its metadata.
 pub(crate) async fn own_statuses(node: &Node) -> Vec<v1::PartitionStatus> {
     let state = node.state();
+    let deadline = Instant::now() + SETTLE_TIMEOUT;
     let here = state.partitions_on(node.id).filter_map(|(id, placed)| {
         let partition = node.raft.partition(placed.raft_group)?;
         let status = placed_status(&state, id, placed)?;
-        Some(replica_status(node, partition, id.topic, status))
+        Some(replica_status(node, partition, id.topic, status, deadline))
     });
     let described = futures::stream::iter(here.collect::<Vec<_>>());
     described.buffered(CONCURRENT_MAX).collect().await
@@ -66,15 +71,19 @@ async fn replica_status(
     partition: Partition,
     topic: TopicId,
     mut status: v1::PartitionStatus,
+    deadline: Instant,
 ) -> v1::PartitionStatus {
     let leadership = node.raft.confirmed_leadership(partition.raft_group());
     status.leader = leadership.and_then(leader_message);
-    if !partition.is_leader() && majority::missing(node, partition.raft_group()).is_none() {
+    let lacks_majority = majority::missing(node, partition.raft_group()).is_some();
+    if !partition.is_leader() && !lacks_majority {
         return status;
     }
-    let log_start = node.log_start(&partition, topic).await;
-    status.log_start = log_start.ok().map(Offset::get);
-    status.high_watermark = Some(partition.high_watermark().get());
+    if lacks_majority || is_settled(&partition, deadline).await {
+        let log_start = node.log_start(&partition, topic).await;
+        status.log_start = log_start.ok().map(Offset::get);
+        status.high_watermark = Some(partition.high_watermark().get());
+    }
     status.stored_bytes = Some(partition.stored_bytes());
     status.compaction = compaction_status(node, &partition, topic);
     if !partition.is_leader() {
@@ -96,6 +105,13 @@ async fn replica_status(
         };
     }
     status
+}
+
+/// Whether the leader has applied all acknowledged records. Until then, its offsets are outdated.
+async fn is_settled(partition: &Partition, deadline: Instant) -> bool {
+    // After the deadline, yielding to the scheduler would count as a timeout.
+    let settled = unconstrained(partition.wait_settled());
+    matches!(timeout_at(deadline, settled).await, Ok(Ok(())))
 }
 
 fn compaction_status(
@@ -204,7 +220,11 @@ fn placed_status(
 fn merge(known: &mut v1::PartitionStatus, mut reported: v1::PartitionStatus) {
     let rank = |status: &v1::PartitionStatus| {
         let epoch = status.leader.as_ref().map(|leader| leader.leader_epoch);
-        (epoch, status.high_watermark.is_some())
+        (
+            epoch,
+            status.high_watermark.is_some(),
+            status.stored_bytes.is_some(),
+        )
     };
     if reported.raft_group == known.raft_group && rank(&reported) > rank(known) {
         let mut replicas = std::mem::take(&mut known.replicas);
