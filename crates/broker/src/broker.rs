@@ -32,6 +32,7 @@ use crate::core::metadata::{InternalTopic, require_topics};
 use crate::core::node::Node;
 use crate::core::parts::BrokerParts;
 use crate::local::LocalInterface;
+use crate::metric_subject::MetricSubject;
 use crate::serving::{self, Health};
 
 /// The broker of one node. Clones are handles to the same broker.
@@ -269,6 +270,19 @@ impl Broker {
     /// Sets how this node describes itself to operators. Only the first call has an effect.
     pub fn report_with(&self, reporter: NodeReporter) {
         self.api.cluster.report_with(reporter);
+    }
+
+    /// Drops the handles to their series, which makes room for other topics.
+    pub fn release_metrics_of_deleted_topics(&self) {
+        let state = self.node.state();
+        self.node
+            .meters
+            .retain_topics(|topic| state.topic_named(topic).is_some());
+    }
+
+    /// Whether this node must keep the series with this name in their label.
+    pub fn has_metric_subject(&self, subject: MetricSubject, name: &str) -> bool {
+        subject.exists(&self.node, name)
     }
 
     /// Whether this node leads the metadata group, and a majority confirms it.

@@ -27,6 +27,7 @@ mod core;
 mod expected_cluster;
 mod limits;
 mod local;
+mod metric_subject;
 mod registry;
 mod serving;
 
@@ -37,6 +38,7 @@ pub use crate::core::auth::{AuthConfig, BootstrapKey};
 pub use crate::core::config::{ArchiveConfig, BrokerConfig, GroupExpiryPolicy};
 pub use crate::core::parts::{BrokerParts, RecordRoom};
 pub use crate::core::time::clock::{Clock, SystemClock};
+pub use crate::metric_subject::MetricSubject;
 pub use crate::serving::{peer_server, public_server};
 pub use flotilla_archive::{ArchiveCredentials, ArchiveError, ArchiveLocation, ArchiveStore};
 pub use flotilla_identity::{

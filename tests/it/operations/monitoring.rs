@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
+use flotilla_client::admin::NewSubscription;
 use flotilla_client::{
     Client, GroupId, NewInstance, NodeId, Offset, PartitionName, ProducerRecord, Publication,
-    Timestamp,
+    Timestamp, WorkName,
 };
 use flotilla_harness::cluster::{Cluster, ClusterOptions, flotilla};
 use flotilla_harness::condition::until;
@@ -20,7 +21,7 @@ use crate::security::access::Guarded;
 use crate::services::fixtures::{TIMEOUT, kind};
 use crate::support::faketime::set_clock;
 use crate::support::retries::AdminRetries;
-use crate::support::topics::{FIRST, create, name};
+use crate::support::topics::{FIRST, create, name, publish_with_ids};
 
 const TOPIC: &str = "integrations.weather.data";
 const FAST: [(&str, &str); 2] = [
@@ -424,4 +425,52 @@ async fn dashboards_and_alerts_use_existing_metrics() {
             "{metric}"
         );
     }
+}
+
+/// Goal: the series of a deleted topic, queue and key leave the metrics, and those of idle ones stay.
+#[tokio::test(flavor = "multi_thread")]
+async fn series_end_with_their_subjects() {
+    let guarded = Guarded::start(1).await;
+    let client = guarded.client(&guarded.administrator).await.unwrap();
+    let admin = client.admin();
+    for subject in ["kept", "doomed"] {
+        create(&client, &name(subject), 1, 1).await;
+        publish_with_ids(&client, vec![ProducerRecord::new(name(subject), "x")]).await;
+        let queue = NewSubscription::queue(WorkName::parse(subject).unwrap(), name(subject));
+        admin.create_subscription(queue).await.unwrap();
+        let key = admin.create_key_retrying(subject).await.unwrap();
+        guarded.client(&key).await.unwrap();
+    }
+    let address = guarded.cluster.nodes()[0].http_address();
+    let metrics = async || {
+        let bearer = format!("Bearer {}", guarded.administrator);
+        let request = HttpRequest::get("/metrics").header("authorization", bearer);
+        ask(&address, &request).await.unwrap().text()
+    };
+    let has_series = |text: &str, subject: &str| {
+        [
+            r#"flotilla_topic_produced_records_total{topic=""#,
+            r#"flotilla_queue_leased_messages{subscription=""#,
+            r#"{principal="key:"#,
+        ]
+        .iter()
+        .all(|series| text.contains(&format!("{series}{subject}")))
+    };
+    until("the series exist", TIMEOUT, async || {
+        has_series(&metrics().await, "doomed").then_some(())
+    })
+    .await;
+
+    admin
+        .delete_subscription(&WorkName::parse("doomed").unwrap())
+        .await
+        .unwrap();
+    admin.delete_topic(&name("doomed")).await.unwrap();
+    admin.delete_key_retrying("doomed").await.unwrap();
+    until("the series are gone", TIMEOUT, async || {
+        let text = metrics().await;
+        (!text.contains("\"doomed\"") && !text.contains("key:doomed")).then_some(())
+    })
+    .await;
+    assert!(has_series(&metrics().await, "kept"));
 }

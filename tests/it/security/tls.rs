@@ -343,3 +343,30 @@ async fn certificates_are_renewed_without_a_restart() {
     wait_until_caught_up(&client, &topic, last).await;
     assert_eq!(values(&client, &topic, FIRST).await.len(), 2);
 }
+
+/// Goal: `doctor` names an authority that expires before the certificate of the node.
+#[tokio::test(flavor = "multi_thread")]
+async fn expiring_authority_is_named() {
+    let cluster = start(1, vec![("tls.reload_ms", "20".to_owned())], &[]).await;
+    let certificates = cluster.certificates();
+    certificates.run(&["--renew", "--days", "3"]).await;
+    let authority = certificates.authority();
+    let expiring = std::fs::read(&authority).unwrap();
+    certificates.run(&["--renew"]).await;
+    std::fs::write(&authority, expiring).unwrap();
+    let address = cluster.nodes()[0].client_address();
+    let doctor = [
+        "doctor",
+        "--bootstrap",
+        &address,
+        "--ca-file",
+        authority.to_str().unwrap(),
+    ];
+    until("the finding names the file", TIMEOUT, async || {
+        let printed = flotilla(&doctor, "").await.stdout;
+        printed
+            .contains("in tls.ca_file expires within 3 days")
+            .then_some(())
+    })
+    .await;
+}

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use flotilla_dial::{KeyFiles, TlsError, pem, server_name};
-use flotilla_types::{ErrorChain, NodeId, Timestamp};
-use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
+use flotilla_types::{ErrorChain, NodeId};
+use metrics::{Counter, counter, describe_counter};
 use parking_lot::RwLock;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
@@ -23,10 +23,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::certificate::{CertificateNames, NodeDomain};
 use crate::conditions::Conditions;
+use crate::expiry::{Bundle, Expiries, ExpiryWatch, Purpose};
 
 const HTTP_1: &[u8] = b"http/1.1";
 pub(crate) const HTTP_2: &[u8] = b"h2";
-const EXPIRY: &str = "flotilla_tls_certificate_expires_timestamp_seconds";
 const FAILED: &str = "flotilla_tls_handshakes_failed_total";
 /// Files that are still unusable and unchanged after this time are not just being written.
 const WRITING_TIME: Duration = Duration::from_secs(1);
@@ -87,8 +87,7 @@ struct Loaded {
     /// For connections to other nodes.
     dial: Arc<ClientConfig>,
     dial_http_2: Arc<ClientConfig>,
-    expiry: Timestamp,
-    public_expiry: Option<Timestamp>,
+    _watches: [ExpiryWatch; 3],
     /// Modification times of the files.
     written: Vec<SystemTime>,
 }
@@ -141,13 +140,8 @@ impl Keyring {
         clients: ClientCertificates,
         domain: NodeDomain,
     ) -> Result<Self, TlsError> {
-        describe_gauge!(
-            EXPIRY,
-            "Expiry time of a certificate of this node, in seconds since 1970"
-        );
         describe_counter!(FAILED, "Connections whose TLS handshake failed");
         let loaded = Loaded::read(node, &files, clients, &domain)?;
-        loaded.report_expiry();
         Ok(Self {
             node,
             files,
@@ -155,14 +149,6 @@ impl Keyring {
             domain,
             current: RwLock::new(loaded),
         })
-    }
-
-    /// When the first of the certificates in use expires.
-    pub fn expiry(&self) -> Timestamp {
-        let current = self.current.read();
-        current
-            .public_expiry
-            .map_or(current.expiry, |public| public.min(current.expiry))
     }
 
     pub fn domain(&self) -> &NodeDomain {
@@ -193,7 +179,6 @@ impl Keyring {
                 // The files may have been put back.
                 Ok(None) => conditions.clear(REFUSED, ""),
                 Ok(Some((_, Ok(loaded)))) => {
-                    loaded.report_expiry();
                     *self.current.write() = loaded;
                     conditions.clear(REFUSED, "");
                     tracing::info!("certificates reloaded: new connections use them");
@@ -360,14 +345,6 @@ impl<'a> Pair<'a> {
 }
 
 impl Loaded {
-    fn report_expiry(&self) {
-        let seconds = |at: Timestamp| at.as_millis() as f64 / 1_000.0;
-        gauge!(EXPIRY, "certificate" => "node").set(seconds(self.expiry));
-        if let Some(public) = self.public_expiry {
-            gauge!(EXPIRY, "certificate" => "public").set(seconds(public));
-        }
-    }
-
     fn read(
         node: NodeId,
         files: &KeyringFiles,
@@ -409,11 +386,29 @@ impl Loaded {
             text: Arc::new(text),
             dial: Arc::new(dial),
             dial_http_2: Arc::new(dial_http_2),
-            expiry: own.names.expires_at(),
-            public_expiry: public.map(|public| public.names.expires_at()),
+            _watches: watch_expiry(own, public, &files.authorities)?,
             written,
         })
     }
+}
+
+fn watch_expiry(
+    own: Pair<'_>,
+    public: Option<Pair<'_>>,
+    authorities: &Path,
+) -> Result<[ExpiryWatch; 3], TlsError> {
+    let authorities = Bundle::new("tls.ca_file", pem::certificates(authorities)?);
+    let own = Bundle::new("tls.certificate_file", own.chain);
+    let public = public.map(|public| public.chain).unwrap_or_default();
+    let public = Bundle::new("tls.public_certificate_file", public);
+    let own_path = Expiries::of_path(&own, &authorities);
+    let public_path = Expiries::of_path(&public, &authorities);
+    let others = Expiries::of_others(&[&own, &public, &authorities], &[&own_path, &public_path]);
+    Ok([
+        ExpiryWatch::new(Purpose::Node, own_path),
+        ExpiryWatch::new(Purpose::Public, public_path),
+        ExpiryWatch::new(Purpose::Authority, others),
+    ])
 }
 
 fn verifier(

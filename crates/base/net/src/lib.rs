@@ -23,6 +23,7 @@ mod connection;
 mod database;
 mod distinguished_name;
 mod essential;
+pub mod expiry;
 mod keyring;
 pub mod limits;
 mod listener;

@@ -36,6 +36,8 @@ pub struct Account {
     connections: AtomicU64,
     limits: Mutex<QuotaLimits>,
     meters: PrincipalMeters,
+    /// The last sample at which the account was not idle.
+    active_at: Mutex<Instant>,
 }
 
 /// The state of one rate.
@@ -75,14 +77,15 @@ impl Rate {
 }
 
 impl Account {
-    pub(crate) fn new(principal: Principal, is_exempt: bool, meters: PrincipalMeters) -> Self {
+    pub(crate) fn new(principal: Principal, is_exempt: bool) -> Self {
         let account = Self {
             principal,
             is_exempt,
             flows: Default::default(),
             connections: AtomicU64::new(0),
             limits: Mutex::default(),
-            meters,
+            meters: PrincipalMeters::default(),
+            active_at: Mutex::new(Instant::now()),
         };
         account.sample(Instant::now());
         account
@@ -189,6 +192,20 @@ impl Account {
         self.meters.is_own()
     }
 
+    pub(crate) fn start_metering(&self) {
+        let limits = self.limits.lock();
+        self.meters.relabel(Some(&self.principal));
+        self.meters.on_limits(QuotaLimits::default(), *limits);
+    }
+
+    pub(crate) fn stop_metering(&self) {
+        self.meters.relabel(None);
+    }
+
+    pub(crate) fn idle_for(&self, now: Instant) -> Duration {
+        now.duration_since(*self.active_at.lock())
+    }
+
     pub(crate) fn set_limits(&self, limits: QuotaLimits) {
         let mut current = self.limits.lock();
         if self.is_exempt || *current == limits {
@@ -213,6 +230,9 @@ impl Account {
         for rate in Rate::ALL {
             self.meters
                 .on_used(rate.kind(), self.flow(rate).sample(now));
+        }
+        if !self.is_idle() {
+            *self.active_at.lock() = now;
         }
         let limits = self.limits();
         for (kind, used) in self.used().filter(|(kind, _)| limits.get(*kind).is_some()) {
@@ -340,7 +360,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     fn account(kind: QuotaKind, limit: u64) -> Arc<Account> {
-        let account = Account::new(Principal::anonymous(), false, PrincipalMeters::shared());
+        let account = Account::new(Principal::anonymous(), false);
         account.set_limits(QuotaLimits::default().with(kind, limit).unwrap());
         Arc::new(account)
     }

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_config::QuotaLimits;
 use flotilla_types::Principal;
@@ -10,7 +11,12 @@ use tokio::time::Instant;
 
 use crate::Account;
 use crate::limits::METERED_PRINCIPALS_MAX;
-use crate::meters::{self, PrincipalMeters};
+use crate::meters::{self, OTHER_PRINCIPALS};
+
+/// A principal that is idle for this long loses its series.
+const IDLE_MAX: Duration = Duration::from_secs(7 * 86_400);
+/// The same, if an active principal needs the place. A shorter time would create new series constantly.
+const IDLE_MAX_WHEN_FULL: Duration = Duration::from_secs(600);
 
 /// An account without metrics of its own is removed when it has been idle for some seconds.
 #[derive(Debug)]
@@ -50,13 +56,11 @@ impl Accounts {
         if let Some(account) = find(&table) {
             return account;
         }
-        let meters = if table.metered_count < METERED_PRINCIPALS_MAX {
+        let account = Arc::new(Account::new(principal.clone(), is_exempt));
+        if table.metered_count < METERED_PRINCIPALS_MAX {
             table.metered_count += 1;
-            PrincipalMeters::of(principal)
-        } else {
-            PrincipalMeters::shared()
-        };
-        let account = Arc::new(Account::new(principal.clone(), is_exempt, meters));
+            account.start_metering();
+        }
         // Under the lock, so that the account cannot miss a concurrent change.
         account.set_limits(limits());
         let same_name = table.by_name.entry(principal.name().to_owned());
@@ -81,13 +85,32 @@ impl Accounts {
         }
     }
 
+    /// Whether an account writes to the series with this value of the label `principal`.
+    pub fn uses_label(&self, label: &str) -> bool {
+        let (kind, name) = label.split_once(':').unwrap_or((label, ""));
+        let table = self.0.read();
+        let mut same_name = table.by_name.get(name).into_iter().flatten();
+        label == OTHER_PRINCIPALS
+            || same_name
+                .any(|account| account.is_metered() && account.principal().kind().as_str() == kind)
+    }
+
     /// Updates rates and metrics, and removes idle accounts. It must be called once a second.
-    pub fn sample(&self) {
+    pub fn sample(&self, is_deleted: impl Fn(&Principal) -> bool) {
         let now = Instant::now();
-        for account in self.all() {
+        let mut accounts = self.all();
+        for account in &accounts {
             account.sample(now);
         }
-        self.0.write().by_name.retain(|_, accounts| {
+        let deleted: Vec<_> = accounts
+            .extract_if(.., |account| is_deleted(account.principal()))
+            .collect();
+        let mut table = self.0.write();
+        for account in deleted {
+            table.stop_metering(&account);
+        }
+        table.assign_metrics(accounts, now);
+        table.by_name.retain(|_, accounts| {
             accounts.retain(|one| one.is_metered() || Arc::strong_count(one) > 1 || !one.is_idle());
             !accounts.is_empty()
         });
@@ -95,6 +118,37 @@ impl Accounts {
 }
 
 impl Table {
+    /// Gives the places of idle principals to active ones.
+    fn assign_metrics(&mut self, accounts: Vec<Arc<Account>>, now: Instant) {
+        let (metered, mut waiting): (Vec<_>, Vec<_>) = accounts
+            .into_iter()
+            .partition(|account| account.is_metered());
+        waiting.retain(|account| account.idle_for(now).is_zero());
+        for account in metered {
+            let is_full = self.metered_count + waiting.len() > METERED_PRINCIPALS_MAX;
+            let idle_max = if is_full {
+                IDLE_MAX_WHEN_FULL
+            } else {
+                IDLE_MAX
+            };
+            if account.idle_for(now) >= idle_max {
+                self.stop_metering(&account);
+            }
+        }
+        waiting.truncate(METERED_PRINCIPALS_MAX - self.metered_count);
+        self.metered_count += waiting.len();
+        for account in waiting {
+            account.start_metering();
+        }
+    }
+
+    fn stop_metering(&mut self, account: &Account) {
+        if account.is_metered() {
+            account.stop_metering();
+            self.metered_count -= 1;
+        }
+    }
+
     fn of(&self, principal: &Principal) -> impl Iterator<Item = &Arc<Account>> {
         let same_name = self.by_name.get(principal.name()).into_iter().flatten();
         same_name.filter(|account| account.principal().kind() == principal.kind())
@@ -109,6 +163,36 @@ mod tests {
     use crate::Rate;
 
     #[tokio::test(start_paused = true)]
+    async fn active_principals_get_the_places_of_deleted_and_idle_ones() {
+        let accounts = Accounts::default();
+        let open = |name: &str| {
+            accounts.open(
+                &Principal::parse(name).unwrap(),
+                false,
+                QuotaLimits::default,
+            )
+        };
+        for number in 0..METERED_PRINCIPALS_MAX {
+            open(&format!("key:{number}"));
+        }
+        open("key:shop").add_connection().unwrap();
+        accounts.sample(|principal| principal.name() == "7");
+        assert!(accounts.uses_label("key:shop") && !accounts.uses_label("key:7"));
+
+        open("key:bank").add_connection().unwrap();
+        accounts.sample(|_| false);
+        assert!(!accounts.uses_label("key:bank"));
+        tokio::time::advance(IDLE_MAX_WHEN_FULL).await;
+        accounts.sample(|_| false);
+        assert!(accounts.uses_label("key:bank"));
+        assert_eq!(accounts.all().len(), METERED_PRINCIPALS_MAX);
+
+        tokio::time::advance(IDLE_MAX).await;
+        accounts.sample(|_| false);
+        assert_eq!(accounts.all().len(), 2);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn idle_accounts_are_removed_but_debts_stay() {
         let accounts = Accounts::default();
         let limits = QuotaLimits::default().with(QuotaKind::WriteRate, 1);
@@ -121,7 +205,7 @@ mod tests {
         }
         open(METERED_PRINCIPALS_MAX).pace(Rate::Write, 1_000).await;
         for _ in 0..20 {
-            accounts.sample();
+            accounts.sample(|_| false);
         }
         assert_eq!(accounts.all().len(), METERED_PRINCIPALS_MAX + 1);
         assert!(!open(METERED_PRINCIPALS_MAX).debt(Rate::Write).is_zero());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flotilla_config::{QuotaKind, QuotaLimits};
 use flotilla_types::Principal;
 use metrics::{Label, counter, describe_counter, describe_gauge, gauge};
+use parking_lot::{Mutex, RwLock};
 
 const WRITTEN: &str = "flotilla_principal_written_bytes_total";
 const READ: &str = "flotilla_principal_read_bytes_total";
@@ -15,26 +16,30 @@ const USED: &str = "flotilla_quota_used";
 const DELAYED: &str = "flotilla_quota_delayed_requests_total";
 const REFUSED: &str = "flotilla_quota_refused_requests_total";
 
-const OTHER_PRINCIPALS: &str = "_other";
+pub(crate) const OTHER_PRINCIPALS: &str = "_other";
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct PrincipalMeters {
     /// `None` if the principal shares its series with others.
-    name: Option<Arc<str>>,
+    name: RwLock<Option<Arc<str>>>,
+    /// The principal's part of the gauge.
+    connections: Mutex<f64>,
 }
 
 impl PrincipalMeters {
-    pub(crate) fn of(principal: &Principal) -> Self {
-        let name = Some(principal.to_string().into());
-        Self { name }
-    }
-
-    pub(crate) fn shared() -> Self {
-        Self { name: None }
+    /// Continues with the series of this principal, or with the shared ones.
+    pub(crate) fn relabel(&self, principal: Option<&Principal>) {
+        let connections = self.connections.lock();
+        let before = self.principal();
+        *self.name.write() = principal.map(|principal| principal.to_string().into());
+        if *connections != 0.0 {
+            gauge!(CONNECTIONS, vec![before]).decrement(*connections);
+            gauge!(CONNECTIONS, vec![self.principal()]).increment(*connections);
+        }
     }
 
     pub(crate) fn is_own(&self) -> bool {
-        self.name.is_some()
+        self.name.read().is_some()
     }
 
     pub(crate) fn on_used(&self, kind: QuotaKind, amount: u64) {
@@ -49,6 +54,8 @@ impl PrincipalMeters {
     }
 
     pub(crate) fn on_connections(&self, change: f64) {
+        let mut connections = self.connections.lock();
+        *connections += change;
         gauge!(CONNECTIONS, vec![self.principal()]).increment(change);
     }
 
@@ -60,7 +67,7 @@ impl PrincipalMeters {
         counter!(REFUSED, self.labels(kind)).increment(1);
     }
 
-    /// A series cannot be removed, so those of a removed limit become 0.
+    /// The series of a removed limit become 0.
     pub(crate) fn on_limits(&self, before: QuotaLimits, after: QuotaLimits) {
         for (kind, _) in before.or(after).iter().filter(|_| self.is_own()) {
             gauge!(LIMIT, self.labels(kind)).set(after.get(kind).unwrap_or_default() as f64);
@@ -77,7 +84,7 @@ impl PrincipalMeters {
     }
 
     fn principal(&self) -> Label {
-        match &self.name {
+        match &*self.name.read() {
             Some(name) => Label::new("principal", Arc::clone(name)),
             None => Label::new("principal", OTHER_PRINCIPALS),
         }

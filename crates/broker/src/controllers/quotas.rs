@@ -46,7 +46,10 @@ async fn follow_limits(node: &Node) {
 async fn sample(node: &Node) {
     loop {
         sleep(SAMPLE_INTERVAL).await;
-        node.usage.accounts.sample();
+        let authenticator = node.authenticator.as_ref();
+        node.usage.accounts.sample(|principal| {
+            authenticator.is_some_and(|authenticator| authenticator.has_lost_key(principal))
+        });
     }
 }
 

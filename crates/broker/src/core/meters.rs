@@ -1,7 +1,7 @@
 //! Metrics for `GET /metrics`. A recorder must be installed before the broker starts.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
@@ -31,7 +31,7 @@ const TOPIC_FETCHED_RECORDS: &str = "flotilla_topic_fetched_records_total";
 const TOPIC_FETCHED_BYTES: &str = "flotilla_topic_fetched_bytes_total";
 const GRPC_SECONDS: &str = "flotilla_grpc_request_seconds";
 
-/// Further topics share one label, until the node is restarted.
+/// Further topics share one label, until others are deleted.
 const TOPICS_MAX: usize = 2_000;
 const OTHER_TOPICS: &str = "_other";
 
@@ -47,7 +47,8 @@ pub(crate) struct Meters {
     produce_seconds: Histogram,
     fetch_records: Counter,
     fetch_bytes: Counter,
-    topics: RwLock<HashMap<String, Arc<TopicMeters>>>,
+    topics: RwLock<HashMap<TopicName, Arc<TopicMeters>>>,
+    other_topics: OnceLock<Arc<TopicMeters>>,
 }
 
 struct TopicMeters {
@@ -72,6 +73,7 @@ impl Meters {
             fetch_records: counter!(FETCH_RECORDS),
             fetch_bytes: counter!(FETCH_BYTES),
             topics: RwLock::default(),
+            other_topics: OnceLock::new(),
         }
     }
 
@@ -99,35 +101,36 @@ impl Meters {
         self.fetch_bytes.increment(bytes as u64);
     }
 
-    fn of_topic(&self, topic: &TopicName) -> Arc<TopicMeters> {
-        let name = {
-            let topics = self.topics.read();
-            let has_room = topics.len() < TOPICS_MAX || topics.contains_key(topic.as_str());
-            let name = if has_room {
-                topic.as_str()
-            } else {
-                OTHER_TOPICS
-            };
-            if let Some(known) = topics.get(name) {
-                return Arc::clone(known);
-            }
-            name
-        };
-        let integration =
-            integration_of(name).map(|integration| ("integration", integration.to_owned()));
-        let labels: Vec<_> = [("topic", name.to_owned())]
-            .into_iter()
-            .chain(integration)
+    pub(crate) fn retain_topics(&self, exists: impl Fn(&TopicName) -> bool) {
+        // Produce requests do not wait for the search.
+        let topics = self.topics.read();
+        let deleted: Vec<_> = topics
+            .keys()
+            .filter(|topic| !exists(topic))
+            .cloned()
             .collect();
-        let meters = Arc::new(TopicMeters {
-            produced_records: counter!(TOPIC_PRODUCED_RECORDS, &labels),
-            produced_bytes: counter!(TOPIC_PRODUCED_BYTES, &labels),
-            fetched_records: counter!(TOPIC_FETCHED_RECORDS, &labels),
-            fetched_bytes: counter!(TOPIC_FETCHED_BYTES, &labels),
-        });
+        drop(topics);
+        for topic in deleted {
+            self.topics.write().remove(&topic);
+        }
+    }
+
+    fn of_topic(&self, topic: &TopicName) -> Arc<TopicMeters> {
+        let topics = self.topics.read();
+        if let Some(known) = topics.get(topic) {
+            return Arc::clone(known);
+        }
+        if topics.len() >= TOPICS_MAX {
+            return Arc::clone(
+                self.other_topics
+                    .get_or_init(|| TopicMeters::new(OTHER_TOPICS)),
+            );
+        }
+        drop(topics);
+        let meters = TopicMeters::new(topic.as_str());
         self.topics
             .write()
-            .insert(name.to_owned(), Arc::clone(&meters));
+            .insert(topic.clone(), Arc::clone(&meters));
         meters
     }
 
@@ -135,6 +138,21 @@ impl Meters {
     pub(crate) fn on_missed(&self, group: &GroupId, record_count: u64) {
         let group = group.as_str().to_owned();
         counter!(GROUP_MISSED_RECORDS, "group" => group).increment(record_count);
+    }
+}
+
+impl TopicMeters {
+    fn new(name: &str) -> Arc<Self> {
+        let mut labels = vec![("topic", name.to_owned())];
+        if let Some(integration) = integration_of(name) {
+            labels.push(("integration", integration.to_owned()));
+        }
+        Arc::new(Self {
+            produced_records: counter!(TOPIC_PRODUCED_RECORDS, &labels),
+            produced_bytes: counter!(TOPIC_PRODUCED_BYTES, &labels),
+            fetched_records: counter!(TOPIC_FETCHED_RECORDS, &labels),
+            fetched_bytes: counter!(TOPIC_FETCHED_BYTES, &labels),
+        })
     }
 }
 

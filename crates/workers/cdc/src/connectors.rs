@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::{OwnedConnector, Secrets};
 use crate::capture::{Capture, Ended, StartOptions, needs_restart, note_lost_changes};
+use crate::certificates::watch_expiry;
 use crate::context::{Context, Scratch};
 use crate::copy::Delivered;
 use crate::error::CaptureError;
@@ -147,6 +148,7 @@ impl Connectors {
             });
         }
         let (settings, source) = resolve::resolve(&connector, context, &report.slot()).await?;
+        let watching = watch_expiry(connector.work.name.clone(), source.tls.clone());
         // The creation of a slot can take long.
         let reconfigured = wait_for_restart(connector.clone(), config.clone());
         let starting = Capture::start(StartOptions {
@@ -170,7 +172,10 @@ impl Connectors {
             };
             Box::pin(capture.run(&stop)).await
         });
-        on_own_thread(capturing).await
+        tokio::select! {
+            ended = on_own_thread(capturing) => ended,
+            never = watching => match never {},
+        }
     }
 
     fn context(&self) -> Context {

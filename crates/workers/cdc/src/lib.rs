@@ -14,6 +14,7 @@
 mod access;
 mod avro;
 mod capture;
+mod certificates;
 mod change;
 mod connectors;
 mod context;

@@ -18,10 +18,10 @@ const PSS_SIGNATURES: [AlgorithmIdentifier; 3] = [
 
 pub(super) type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
 
-pub(super) struct Certificate<'a>(pub(super) X509Certificate<'a>);
+pub(crate) struct Certificate<'a>(pub(crate) X509Certificate<'a>);
 
 impl<'a> Certificate<'a> {
-    pub(super) fn parse(der: &'a [u8]) -> Result<Self, CertificateError> {
+    pub(crate) fn parse(der: &'a [u8]) -> Result<Self, CertificateError> {
         match X509Certificate::from_der(der) {
             Ok(([], certificate)) => Ok(Self(certificate)),
             _ => Err(CertificateError::BadEncoding),
@@ -57,7 +57,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Checks only the name and the signature, not whether the issuer may issue certificates.
-    pub(super) fn is_issued_by(
+    pub(crate) fn is_issued_by(
         &self,
         issuer: &Certificate<'_>,
         algorithms: Algorithms<'_>,

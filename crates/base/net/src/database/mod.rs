@@ -1,6 +1,6 @@
 //! TLS for connections to databases. It accepts the certificates and keys that libpq accepts.
 
-mod certificate;
+pub(crate) mod certificate;
 mod chain;
 mod identity;
 mod verifier;

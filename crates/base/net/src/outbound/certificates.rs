@@ -9,6 +9,7 @@ use rustls::{ClientConfig, RootCertStore};
 
 use super::client;
 use crate::database::Verifier;
+use crate::expiry::{Bundle, ExpiryWatch, Purpose};
 
 /// Text in PEM format, and the setting that it comes from. Errors contain the name.
 #[derive(Clone, PartialEq, Eq)]
@@ -26,6 +27,16 @@ pub struct OutboundCertificates {
 }
 
 impl OutboundCertificates {
+    pub fn watch_expiry(&self, purpose: Purpose) -> Result<ExpiryWatch, TlsError> {
+        let bundle = |pem: Option<&NamedPem>| match pem {
+            Some(pem) => Bundle::parse(pem.name, pem.text.as_bytes()),
+            None => Ok(Bundle::default()),
+        };
+        let chain = bundle(self.own.as_ref().map(|(certificate, _)| certificate))?;
+        let authorities = bundle(self.authorities.as_ref())?;
+        Ok(ExpiryWatch::of_client(purpose, &chain, &authorities))
+    }
+
     pub(super) fn to_tls(&self) -> Result<ClientConfig, TlsError> {
         let mut roots = RootCertStore::clone(&client::authorities());
         let builder = ClientConfig::builder_with_provider(pem::provider())

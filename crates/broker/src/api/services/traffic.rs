@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::limits::SERVICE_GRAPH_EDGES_MAX;
-use flotilla_protocol::services::traffic_topic;
+use flotilla_protocol::services::{inbox_topic, traffic_topic};
 use flotilla_protocol::v1::{self, TrafficKind};
 use flotilla_protocol::{ApiError, OffsetSpec};
 use flotilla_state::access::Resource;
@@ -18,7 +18,7 @@ use futures::TryStreamExt;
 use metrics::{Counter, Histogram, Unit, counter, describe_counter, describe_histogram, histogram};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::message_service::MessageService;
 use crate::api::records::{ReadUntil, read_own_for};
@@ -37,6 +37,10 @@ const STORE_INTERVAL: Duration = Duration::from_secs(10);
 /// A new edge is stored after this time.
 const STORE_INTERVAL_MIN: Duration = Duration::from_millis(200);
 const PERIOD_MS_DEFAULT: u32 = 3_600_000;
+/// An edge without traffic for this long loses its series.
+const IDLE_MAX: Duration = Duration::from_secs(7 * 86_400);
+/// The same, at the limit of edges.
+const IDLE_MAX_WHEN_FULL: Duration = Duration::from_secs(600);
 /// Sender and addressee of the traffic beyond the limit of edges.
 const OTHER: &str = "_other";
 
@@ -62,6 +66,9 @@ pub(crate) struct Traffic {
 
 struct Counted {
     unstored: Counts,
+    active_at: Instant,
+    /// The number of its ends that were known to have an inbox. It falls when one of the services is deleted.
+    inbox_count: usize,
     messages: Counter,
     errors: Counter,
     /// Only for calls through the cluster.
@@ -91,14 +98,33 @@ impl Traffic {
         let edge = if is_beyond { other(edge.kind) } else { edge };
         let counted = edges.entry(edge).or_insert_with_key(|edge| {
             self.has_new_edge.notify_one();
-            Counted::new(edge)
+            Counted::new(edge, counts)
         });
+        counted.active_at = Instant::now();
         counted.unstored.add(counts);
         counted.messages.increment(counts.count);
         counted.errors.increment(counts.errors);
         if let Some(seconds) = &counted.seconds {
             seconds.record(Duration::from_micros(counts.duration_us));
         }
+    }
+
+    /// Removes idle edges and those of deleted services, after their counts were stored.
+    fn remove_obsolete(&self, has_inbox: impl Fn(&ServiceType) -> bool) {
+        let mut edges = self.edges.lock();
+        let idle_max = if edges.len() < SERVICE_GRAPH_EDGES_MAX {
+            IDLE_MAX
+        } else {
+            IDLE_MAX_WHEN_FULL
+        };
+        edges.retain(|edge, counted| {
+            let ends = edge.from.iter().chain([&edge.to]);
+            let inbox_count = ends.filter(|service| has_inbox(service)).count();
+            counted.inbox_count = counted.inbox_count.max(inbox_count);
+            let is_obsolete =
+                inbox_count < counted.inbox_count || counted.active_at.elapsed() >= idle_max;
+            !is_obsolete || counted.unstored != Counts::default()
+        });
     }
 
     fn take_unstored(&self) -> Vec<(Edge, Counts)> {
@@ -113,7 +139,7 @@ impl Traffic {
 }
 
 impl Counted {
-    fn new(edge: &Edge) -> Self {
+    fn new(edge: &Edge, first: Counts) -> Self {
         let kind = match edge.kind {
             TrafficKind::Message | TrafficKind::Unspecified => "message",
             TrafficKind::Call => "call",
@@ -129,8 +155,13 @@ impl Counted {
             ("to", edge.to.to_string()),
             ("kind", kind.to_owned()),
         ];
+        let has_reached_inbox = edge.kind != TrafficKind::Direct
+            && edge.to.as_str() != OTHER
+            && first.count > first.errors;
         Self {
             unstored: Counts::default(),
+            active_at: Instant::now(),
+            inbox_count: has_reached_inbox.into(),
             messages: counter!(MESSAGES, &labels),
             errors: counter!(ERRORS, &labels),
             seconds: (edge.kind == TrafficKind::Call)
@@ -170,6 +201,10 @@ pub(crate) async fn run(messaging: Arc<MessageService>) {
             if let Err(error) = store(&messaging).await {
                 tracing::warn!(%error, "the graph of services lacks the last seconds of this node");
             }
+            let state = messaging.node.state();
+            messaging
+                .traffic
+                .remove_obsolete(|service| state.topic_named(&inbox_topic(service)).is_some());
         }
     };
     messaging.node.stop.run_until_cancelled(storing).await;
@@ -320,5 +355,39 @@ fn graph_message(edges: impl IntoIterator<Item = (Edge, Counts)>) -> v1::GetServ
     });
     v1::GetServiceGraphResponse {
         traffic: traffic.collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn edges_end_with_their_service_or_when_idle() {
+        let traffic = Traffic::default();
+        for (to, kind) in [
+            ("deleted", TrafficKind::Call),
+            ("live", TrafficKind::Call),
+            ("without-inbox", TrafficKind::Direct),
+        ] {
+            let to = ServiceType::parse(to).unwrap();
+            traffic.add(
+                Edge {
+                    from: None,
+                    to,
+                    kind,
+                },
+                Counts::of_call(Duration::ZERO, false),
+            );
+        }
+        let remaining = || {
+            traffic.remove_obsolete(|service| service.as_str() == "live");
+            traffic.edges.lock().len()
+        };
+        assert_eq!(remaining(), 3);
+        traffic.take_unstored();
+        assert_eq!(remaining(), 2);
+        tokio::time::advance(IDLE_MAX).await;
+        assert_eq!(remaining(), 0);
     }
 }

@@ -10,6 +10,7 @@
 //! that is in use is an error before any data is changed. They accept connections only when the node can serve them.
 
 mod callers;
+mod certificates;
 mod client_clock;
 mod connections;
 mod data_directory;
@@ -17,6 +18,7 @@ mod error;
 mod grpc_port;
 mod memory;
 mod observation;
+mod obsolete_series;
 mod open_files;
 mod peer_links;
 mod ports;
@@ -54,7 +56,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::config::ServerConfig;
-use crate::telemetry::{MetricsRecorder, keep_metrics_small};
+use crate::telemetry::MetricsRecorder;
 use observation::{Monitored, Observation};
 use ports::{Ports, ReservedPort};
 use restarts::restart_after_panics;
@@ -96,7 +98,7 @@ pub(crate) async fn run(
         (registry, ports.registry),
     ];
     open_http_ports(servers, keyring, &tasks, &last)?;
-    tasks.spawn(essential(keep_metrics_small(recorder, last.clone())));
+    let _watches = certificates::watch_issuers(config);
 
     keep_certificates_fresh(config, keyring, reload_signal, &status, &tasks, &last);
 
@@ -105,8 +107,12 @@ pub(crate) async fn run(
     let (grpc_ports, stop) = (GrpcPorts { client, peer }, stop_signals.stop());
     let mut node = RunningNode::start(config, grpc_ports, keyring, tracer, &status, stop).await?;
     authenticator.begin(node.broker());
-    observation.report_to(&node.broker(), config, keyring.cloned());
+    observation.report_to(&node.broker(), config);
     let serving = CancellationToken::new();
+    let sweeping = obsolete_series::remove_regularly(recorder, node.broker());
+    tasks.spawn(essential(
+        serving.clone().run_until_cancelled_owned(sweeping),
+    ));
     let delivering = start_internal_clients(
         config,
         callers.clone(),

@@ -8,10 +8,10 @@ use flotilla_broker::{Broker, NodeCondition, NodeReport};
 use flotilla_client::{ApiError, Timestamp};
 use flotilla_http::{CheckOutcome, MetricsText, NodeStatus};
 use flotilla_monitor::{Monitor, MonitoredNode};
-use flotilla_net::Keyring;
 use metrics::{describe_gauge, gauge};
 use parking_lot::Mutex;
 
+use super::certificates;
 use super::status::Status;
 use crate::config::{ServerConfig, to_texts};
 use crate::telemetry::MetricsRecorder;
@@ -75,12 +75,7 @@ impl Observation {
     }
 
     /// Lets the broker respond to `DescribeNodes`.
-    pub(super) fn report_to(
-        &self,
-        broker: &Broker,
-        config: &ServerConfig,
-        keyring: Option<Arc<Keyring>>,
-    ) {
+    pub(super) fn report_to(&self, broker: &Broker, config: &ServerConfig) {
         let (metrics, settings) = (self.metrics(), to_texts(config));
         let (status, data_dir) = (Arc::clone(&self.status), self.data_dir.clone());
         broker.report_with(Box::new(move |with_metrics| {
@@ -95,14 +90,13 @@ impl Observation {
                 message: one.message,
             });
             NodeReport {
-                conditions: conditions.collect(),
+                conditions: conditions.chain(certificates::warnings()).collect(),
                 version: report.version.to_owned(),
                 uptime_ms: report.uptime.as_millis() as u64,
                 disk_bytes,
                 disk_free_bytes,
-                certificate_expires_at_ms: keyring
-                    .as_ref()
-                    .map(|keyring| keyring.expiry().as_millis()),
+                certificate_expires_at_ms: certificates::own_expiry()
+                    .map(|expiry| expiry.at.as_millis()),
                 failed_checks: failed
                     .map(|check| (check.name.to_owned(), check.detail))
                     .collect(),
@@ -135,6 +129,7 @@ impl Observation {
         for (kind, count) in counts.iter() {
             gauge!(CONDITIONS, "kind" => *kind).set(*count);
         }
+        certificates::record();
         gauge!(DISK_BYTES).set(disk_space(&self.data_dir).0 as f64);
     }
 }

@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 use flotilla_broker::RETIRED_CONDITION;
 use flotilla_client::MissingMajority;
 use flotilla_http::{Check, CheckOutcome, NodeStatus, StatusReport};
-use flotilla_net::{Condition, Conditions};
+use flotilla_net::{Condition, Conditions, expiry};
 use flotilla_raft::RaftNode;
 use flotilla_storage::{SealingError, Storage, WritePressure};
 use flotilla_types::{ClusterId, NodeId, RaftGroupId, Timestamp};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
+use super::certificates;
 use crate::config::ServerConfig;
 
 /// A journal write that takes longer than this degrades the check `journal`.
@@ -148,6 +149,7 @@ impl Status {
             check_metadata(leader, self.node),
             check_conditions(&self.conditions()),
         ];
+        checks.extend(certificates::own_expiry().map(|own| check_certificates(own.at)));
         // A load balancer in front of both clusters must not choose it.
         checks.extend((parts.is_standby)().then(|| Check {
             name: "standby",
@@ -315,6 +317,27 @@ fn check_peers(connected: usize, known: usize) -> Check {
         name: "peers",
         outcome,
         detail: format!("{up} of {nodes} nodes are connected"),
+    }
+}
+
+/// The node stays ready. The certificates of all nodes tend to expire together, and load balancers would then also cut off the
+/// clients that still work.
+fn check_certificates(expires_at: Timestamp) -> Check {
+    let (outcome, detail) = if expires_at < expiry::now() {
+        (
+            CheckOutcome::Degraded,
+            "a certificate of this node has expired, so new connections fail: replace it",
+        )
+    } else {
+        (
+            CheckOutcome::Healthy,
+            "no certificate of this node has expired",
+        )
+    };
+    Check {
+        name: "certificates",
+        outcome,
+        detail: detail.to_owned(),
     }
 }
 

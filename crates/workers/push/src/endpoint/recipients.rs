@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_client::{EndpointOptions, SubscriptionConfig, SubscriptionSecret};
+use flotilla_net::expiry::{ExpiryWatch, Purpose};
 use flotilla_net::{NamedPem, OutboundCertificates, OutboundClient, TlsError};
 use flotilla_types::ErrorChain;
 
@@ -18,7 +19,7 @@ pub(crate) struct Recipients {
     outbound: OutboundClient,
     access_tokens: Arc<AccessTokens>,
     /// Present if the subscription has its own certificates.
-    certified: Option<(OutboundCertificates, OutboundClient)>,
+    certified: Option<(OutboundCertificates, OutboundClient, ExpiryWatch)>,
 }
 
 /// Why no request can be sent. The message never contains a secret.
@@ -134,13 +135,15 @@ impl Recipients {
             self.certified = None;
             return Ok(None);
         }
-        if let Some((known, client)) = &self.certified
+        if let Some((known, client, _)) = &self.certified
             && *known == certificates
         {
             return Ok(Some(client.clone()));
         }
         let client = self.outbound.with_certificates(&certificates)?;
-        self.certified = Some((certificates, client.clone()));
+        let purpose = Purpose::Subscription(self.secrets.subscription.to_string());
+        let watch = certificates.watch_expiry(purpose)?;
+        self.certified = Some((certificates, client.clone(), watch));
         Ok(Some(client))
     }
 }
