@@ -19,6 +19,7 @@ pub(super) async fn remove_regularly(recorder: MetricsRecorder, broker: Broker) 
 
 /// Each label whose values come and go needs a rule here.
 fn is_obsolete(broker: &Broker, series: &UnusedSeries<'_>) -> bool {
+    let is_of_connector = series.key.labels().any(|label| label.key() == "connector");
     series.key.labels().any(|label| {
         let is_gone = |subject| !broker.has_metric_subject(subject, label.value());
         match label.key() {
@@ -27,7 +28,7 @@ fn is_obsolete(broker: &Broker, series: &UnusedSeries<'_>) -> bool {
             "principal" => is_gone(MetricSubject::Principal),
             "subscription" => is_gone(MetricSubject::Subscription),
             // The copy has ended, or the gap is closed.
-            "table" => series.is_zero,
+            "table" if is_of_connector => series.is_zero,
             // The broker has handles to those of existing topics and services.
             "topic" | "to" => true,
             // Each scrape sets the current ones.
