@@ -33,6 +33,7 @@ SETTINGS = {
     "storage.block_cache_bytes": "1MiB",
     "raft.image_entries": 20,
     # Each step has all periodic work.
+    "storage.erase_within_ms": 60_000,
     "broker.retention_check_ms": SLICE_SECONDS * 1000,
     "broker.leader_balance_ms": 1000,
     "broker.leader_balance_patience_ms": 1000,
