@@ -509,10 +509,17 @@ async fn offloaded_records_are_brought_back_to_the_disks() {
             .await
             .contains("is tiered")
     );
+    // A node that has started since the offload has never seen the first records on its disk.
+    drop(client);
+    cluster.kill_all();
+    cluster.start_all().await;
+    let client = cluster.client().await;
+    assert_eq!(offsets_and_values(&client, "orders").await.len(), 2);
     command(&cluster, "topic alter orders --reset local_retention_ms").await;
     publish(&client, vec![order("third")]).await;
     let loaded = command(&cluster, "archive load orders").await;
     assert!(loaded.contains("all records are on the disks"), "{loaded}");
+    assert_eq!(offsets_and_values(&client, "orders").await.len(), 3);
 
     cluster.kill_all();
     fs::remove_dir_all(directory.path()).unwrap();

@@ -153,6 +153,13 @@ impl Node {
         log_start.map_err(errors::from_read)
     }
 
+    /// Whether partitions remember and delete exactly what has expired. Before the node has joined, its settings may be outdated.
+    pub(crate) fn is_expiry_final(&self) -> bool {
+        const LEVEL: u32 = 4;
+        let has_joined = *self.joined.borrow();
+        has_joined && self.state().format_level().get() >= LEVEL
+    }
+
     /// Records of the topic that were appended before this time can no longer be read.
     fn oldest_kept(&self, partition: &Partition, topic: TopicId) -> Option<Timestamp> {
         if !self.agreed_time.is_agreed() {
@@ -160,8 +167,7 @@ impl Node {
         }
         let retention_ms = self.state().topic(topic)?.config.retention_ms();
         let now = self.deletion_time().get();
-        if !*self.joined.borrow() {
-            // The retention may be outdated, so the partition must not remember it.
+        if !self.is_expiry_final() {
             return Some(now.minus_millis(retention_ms?));
         }
         partition.oldest_kept(retention_ms, now)

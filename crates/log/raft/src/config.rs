@@ -40,7 +40,7 @@ pub struct RaftConfig {
     /// less than twice the rate at which the node receives new data. Bytes per second; 0 means no limit; default
     /// 33,554,432.
     pub catch_up_bytes_per_second: u64,
-    /// Memory for the message IDs of all replicas, and as much again for their producers. Bytes; default 2 GiB.
+    /// Memory for the message IDs of all replicas, and half as much for their producers. Bytes; default 2 GiB.
     pub deduplication_memory_bytes: usize,
 }
 

@@ -44,6 +44,7 @@ pub(crate) struct IdentifiedRecords {
     slots: Vec<Slot>,
     config: TopicConfig,
     level: FormatLevel,
+    is_internal: bool,
 }
 
 /// The position of a record, as far as it is known.
@@ -89,7 +90,11 @@ impl Submission {
         let checks = schemas.of_topic(node, located, share).await?;
         let mut submission = Self::unpack(payload, &located.config, rules, now, share).await?;
         if let Self::Identified(records, _) = &mut submission {
-            records.level = node.state().format_level();
+            let state = node.state();
+            records.level = state.format_level();
+            records.is_internal = state
+                .topic(located.topic)
+                .is_some_and(|topic| topic.is_internal);
         }
         if let Some(checks) = checks {
             checks
@@ -197,6 +202,7 @@ impl IdentifiedRecords {
             slots,
             config: *config,
             level: FormatLevel::default(),
+            is_internal: false,
         })
     }
 
@@ -235,6 +241,11 @@ impl IdentifiedRecords {
         now: Timestamp,
     ) -> Result<Taken, SubmitError> {
         self.upgrade(&partition).await;
+        let partition = if self.is_internal {
+            partition.with_internal_reserve()
+        } else {
+            partition
+        };
         loop {
             let new = self.new_records();
             let term = partition.leadership().epoch.to_term();

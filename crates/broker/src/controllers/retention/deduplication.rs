@@ -31,7 +31,7 @@ pub(super) fn describe_metrics() {
     describe_gauge!(
         LIMIT_BYTES,
         Unit::Bytes,
-        "Memory that each of these two tables may use: broker.deduplication_memory_bytes"
+        "Memory that each of these two tables may use, according to broker.deduplication_memory_bytes"
     );
 }
 
@@ -161,7 +161,7 @@ impl Table {
         let noun = self.label().replace('_', " ");
         let percent = used_bytes * 100 / limit_bytes;
         let message = format!(
-            "{noun} take {percent}% of broker.deduplication_memory_bytes, and {partition} has the most, {count} of {count_max}: {effect}"
+            "{noun} take {percent}% of their memory (broker.deduplication_memory_bytes), and {partition} has the most, {count} of {count_max}: {effect}"
         );
         Some((kind, message))
     }

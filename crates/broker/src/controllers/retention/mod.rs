@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use flotilla_config::TopicConfig;
 use flotilla_raft::Partition;
-use flotilla_state::metadata::{FormatLevel, Restore, Topic};
+use flotilla_state::metadata::{FormatLevel, Topic};
 use flotilla_types::PartitionId;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -137,7 +137,8 @@ async fn correct_clock(node: &Node, partition: &Partition) {
 
 /// Deletes exactly the records that readers no longer get.
 async fn delete_expired(node: &Node, topic: &Topic, partition: &Partition) {
-    if !node.agreed_time.is_agreed() || Restore::is_hidden(topic) {
+    // A deletion in an internal topic makes a running backup start another round, so these expire by whole intervals.
+    if !node.agreed_time.is_agreed() || !node.is_expiry_final() || topic.is_internal {
         return;
     }
     let deletion =

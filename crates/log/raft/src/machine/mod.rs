@@ -82,7 +82,7 @@ impl Machine {
         }
     }
 
-    /// Makes the next snapshot durable. openraft uses only its position: followers get [`Self::current_image`].
+    /// The snapshot that a follower needs instead of purged entries. It is durable when the function returns.
     async fn build_image(&self) -> io::Result<Image> {
         match self {
             Self::Partition(cell) => cell.build_checkpoint().await,

@@ -62,7 +62,7 @@ pub(crate) struct PartitionCell {
     /// The same as in `inner`, for readers that do not take its lock.
     aborts: Aborts,
     /// The last result of the search for the oldest retained batch. The next search starts there.
-    oldest_kept: Mutex<Option<OldestKept>>,
+    oldest_kept: Mutex<Option<(SearchScope, OldestKept)>>,
     /// Held while the checkpoint is replaced. A task builds checkpoints, and the leader may send one at the same
     /// time. Neither operation may delete data that the other one needs.
     replacing: tokio::sync::Mutex<()>,
@@ -92,6 +92,20 @@ pub(crate) struct OldestKept {
     pub(crate) index: LogIndex,
     /// `None` if there is no such batch yet.
     pub(crate) appended_at: Option<Timestamp>,
+}
+
+/// The records on the disk when a search began. A run of the compaction can bring earlier ones back from the archive.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SearchScope {
+    pub(crate) start: Offset,
+    run: Option<u64>,
+}
+
+impl SearchScope {
+    /// Whether the result of the search still holds.
+    pub(crate) fn covers(self, later: Self) -> bool {
+        self.run == later.run && self.start <= later.start
+    }
 }
 
 /// Where the records at an offset are that a finished run has left.
@@ -320,12 +334,20 @@ impl PartitionCell {
         rows.next_back().map(|(_, row)| *row)
     }
 
-    pub(crate) fn oldest_kept(&self) -> Option<OldestKept> {
-        *self.oldest_kept.lock()
+    pub(crate) fn search_scope(&self) -> SearchScope {
+        SearchScope {
+            start: self.published().local_start,
+            run: self.with_state(|state| state.compacted().map(|done| done.run.number)),
+        }
     }
 
-    pub(crate) fn note_oldest_kept(&self, kept: OldestKept) {
-        *self.oldest_kept.lock() = Some(kept);
+    pub(crate) fn oldest_kept(&self, scope: SearchScope) -> Option<OldestKept> {
+        let (searched, kept) = (*self.oldest_kept.lock())?;
+        searched.covers(scope).then_some(kept)
+    }
+
+    pub(crate) fn note_oldest_kept(&self, scope: SearchScope, kept: OldestKept) {
+        *self.oldest_kept.lock() = Some((scope, kept));
     }
 
     pub(super) fn apply(&self, id: RaftLogId, payload: &Payload) -> io::Result<Reply> {
@@ -477,13 +499,15 @@ impl PartitionCell {
 
     /// Also returns the snapshot from which the replay starts. Whole intervals are purged first, because they need none.
     fn deleted_prefix(&self) -> Option<(Option<LogIndex>, DeletedPrefix)> {
+        // Until the purge, a restart needs the row of the snapshot, which the next snapshot deletes.
+        let purged = self.log.bounds().last_purged.map(|id| id.index);
         let inner = self.inner.read();
         let state = &inner.state;
         // Releases before format level 4 expect a snapshot at the end of an interval.
         let is_due = state.has_table_rows()
             && state.has_partly_deleted_interval()
             && state.log_start() > inner.examined_start
-            && inner.purge_point() <= inner.snapshot;
+            && inner.purge_point().max(inner.snapshot) <= purged;
         if !is_due {
             return None;
         }
@@ -539,7 +563,7 @@ impl PartitionCell {
                 return Ok(None);
             };
             match self.checkpoint(index).await {
-                Ok(image) => return self.complete_snapshot(image).map(Some),
+                Ok(image) => return Ok(Some(image)),
                 // A newer checkpoint has replaced this one in the meantime.
                 Err(_) if self.inner.read().snapshot != snapshot => {}
                 Err(error) => return Err(error),
@@ -547,15 +571,17 @@ impl PartitionCell {
         }
     }
 
-    /// Adds the message IDs that the image of a checkpoint leaves out.
-    fn complete_snapshot(&self, mut image: Image) -> io::Result<Image> {
-        if self.with_state(PartitionState::has_table_rows) {
-            let checkpoint = PartitionState::decode(&image.state).map_err(io::Error::other)?;
-            image.state = self
-                .with_state(|current| checkpoint.encode_snapshot(current))
-                .into();
+    /// Adds the message IDs that the encoded image of a checkpoint leaves out. With many of them, it blocks.
+    pub(crate) fn complete_snapshot(&self, encoded: Bytes) -> io::Result<Bytes> {
+        if !self.with_state(PartitionState::has_table_rows) {
+            return Ok(encoded);
         }
-        Ok(image)
+        let mut image = Image::decode(encoded).map_err(io::Error::other)?;
+        let checkpoint = PartitionState::decode(&image.state).map_err(io::Error::other)?;
+        image.state = self
+            .with_state(|current| checkpoint.encode_snapshot(current))
+            .into();
+        Ok(image.encode())
     }
 
     /// Installs the checkpoint of the leader. openraft then purges the old log, which is entirely below the

@@ -34,13 +34,13 @@ pub(super) struct MemoryCharge {
 
 impl TableMemory {
     pub(crate) fn new(limit_bytes: usize) -> Self {
-        let pool = || MemoryPool {
+        let pool = |limit_bytes| MemoryPool {
             used_bytes: AtomicUsize::new(0),
             limit_bytes,
         };
         Self {
-            message_ids: pool(),
-            producers: pool(),
+            message_ids: pool(limit_bytes),
+            producers: pool(limit_bytes / 2),
         }
     }
 }
@@ -59,6 +59,11 @@ impl MemoryPool {
         let is_small = table_bytes < self.limit_bytes / SMALL_TABLES;
         let reserve = if is_small { self.limit_bytes / 8 } else { 0 };
         table_bytes < FREE_BYTES || self.used_bytes() < self.limit_bytes + reserve
+    }
+
+    /// Internal topics have an eighth beyond that of the small tables.
+    pub(crate) fn has_internal_reserve(&self) -> bool {
+        self.used_bytes() < self.limit_bytes + self.limit_bytes / 4
     }
 
     fn resize(&self, charged: &mut usize, bytes: usize) {
@@ -118,6 +123,7 @@ mod tests {
         assert_eq!(has_room(), [true, true, false]);
         charge.resize(144 << 20, 0);
         assert_eq!(has_room(), [true, false, false]);
+        assert!(memory.message_ids.has_internal_reserve());
         drop(charge);
         assert_eq!(has_room(), [true; 3]);
     }

@@ -54,7 +54,7 @@ use crate::group::{Activated, Election, Exclusion, Group, GroupParts, Tenure, Ti
 use crate::log_store::{GroupCommit, LogStore, Pace};
 use crate::machine::{CoordinatorCell, Machine, PartitionCell, Raft, StateMachine, TableMemory};
 use crate::partition::Partition;
-use crate::peer::{Connector, Credentials, Links, NetworkFactory, PeerServer};
+use crate::peer::{Connector, Credentials, Links, NetworkFactory, OutgoingSnapshots, PeerServer};
 use crate::replica::{Coordinator, GroupTable, Replica};
 
 /// Timeout for stopping the groups. With a full disk they would wait for space.
@@ -132,6 +132,8 @@ pub struct RaftNode {
     emptying: tokio::sync::Mutex<()>,
     group_commit: Arc<GroupCommit>,
     catch_up: Pace,
+    /// Held while a large snapshot is sent.
+    snapshot_turn: Arc<tokio::sync::Mutex<()>>,
     table_memory: Arc<TableMemory>,
     archive: OnceLock<Arc<dyn Archive>>,
     /// Notified when storage has found damaged replicas.
@@ -165,6 +167,7 @@ impl RaftNode {
             node: identity.node,
             group_commit: Arc::default(),
             archive: OnceLock::new(),
+            snapshot_turn: Arc::default(),
             table_memory: Arc::new(TableMemory::new(config.deduplication_memory_bytes)),
             catch_up: Pace::new(config.catch_up_bytes_per_second),
             config,
@@ -402,6 +405,7 @@ impl RaftNode {
             self.links.clone(),
             self.credentials.clone(),
             &self.config,
+            OutgoingSnapshots::new(&machine, self.snapshot_turn.clone()),
         );
         let store = LogStore::new(
             log.clone(),

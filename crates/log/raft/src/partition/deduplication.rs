@@ -9,6 +9,13 @@ use flotilla_types::Timestamp;
 use super::{AppendError, Partition};
 
 impl Partition {
+    /// A handle whose message IDs may use the memory that is reserved for internal topics.
+    #[must_use]
+    pub fn with_internal_reserve(mut self) -> Self {
+        self.uses_reserve = true;
+        self
+    }
+
     pub fn message_ids_size(&self) -> TableSize {
         self.cell.with_state(PartitionState::message_ids_size)
     }
@@ -41,6 +48,9 @@ impl Partition {
         records: &[IdentifiedRecord],
     ) -> Result<(), Rejection> {
         let pool = &self.appender.memory.message_ids;
+        if self.uses_reserve && pool.has_internal_reserve() {
+            return Ok(());
+        }
         let is_full = self.cell.with_state(|state| {
             is_limited(state) && !pool.has_room(state.message_ids_size().memory_bytes)
         });

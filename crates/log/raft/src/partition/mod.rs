@@ -75,6 +75,8 @@ pub struct Partition {
     appender: Opaque<Appender>,
     /// The chain of the batches that are submitted through this handle.
     chain: Option<AppendChain>,
+    /// See [`Self::with_internal_reserve`].
+    uses_reserve: bool,
 }
 
 struct Appender {
@@ -107,6 +109,7 @@ impl Partition {
             cell: cell.into(),
             appender: Opaque::new(appender),
             chain: None,
+            uses_reserve: false,
         }
     }
 

@@ -31,6 +31,7 @@ use super::hello::Credentials;
 use super::link::{Links, PeerLink};
 use super::message::{Reply, encode_snapshot_head, encode_transfer, encode_vote_request};
 use super::opening::SLOW_CONNECT_TIMEOUT;
+use super::outgoing_snapshots::OutgoingSnapshots;
 use crate::config::RaftConfig;
 use crate::type_config::{Snapshot, SnapshotData, TypeConfig, Vote};
 
@@ -47,6 +48,7 @@ const DOUBLINGS_MAX: u32 = 4;
 
 /// Creates the clients of one group.
 pub(crate) struct NetworkFactory {
+    snapshots: OutgoingSnapshots,
     group: RaftGroupId,
     links: Arc<Links>,
     credentials: Arc<Credentials>,
@@ -60,8 +62,10 @@ impl NetworkFactory {
         links: Arc<Links>,
         credentials: Arc<Credentials>,
         config: &RaftConfig,
+        snapshots: OutgoingSnapshots,
     ) -> Self {
         Self {
+            snapshots,
             group,
             links,
             credentials,
@@ -72,6 +76,7 @@ impl NetworkFactory {
 
     fn network(&self, target: u64, purpose: Purpose) -> Network {
         Network {
+            snapshots: self.snapshots.clone(),
             group: self.group,
             target: NodeId::new(target),
             links: self.links.clone(),
@@ -105,6 +110,7 @@ enum Purpose {
 
 /// The client for one replica of one group.
 pub(crate) struct Network {
+    snapshots: OutgoingSnapshots,
     group: RaftGroupId,
     target: NodeId,
     links: Arc<Links>,
@@ -288,22 +294,36 @@ impl Network {
         // If it is not up by then, the first request fails.
         let _ = tokio::time::timeout(SLOW_CONNECT_TIMEOUT, connection.wait_up()).await;
         let head = encode_snapshot_head(&vote, &snapshot.meta);
-        let mut image = snapshot.snapshot.into_inner();
-        let mut part = (FrameKind::SnapshotHead, head);
+        let action = RPCTypes::InstallSnapshot;
+        match self
+            .ask_over(connection, FrameKind::SnapshotHead, head, action)
+            .await?
+        {
+            Reply::HigherVote(vote) => return Ok(SnapshotResponse::new(vote)),
+            Reply::Here => {}
+            refused => return Err(unexpected(&refused)),
+        }
+        let _turn = self.snapshots.wait_turn().await;
+        let completed = self
+            .snapshots
+            .complete(snapshot.snapshot.into_inner())
+            .await;
+        let mut image = completed.map_err(|error| {
+            tracing::error!(group = %self.group, %error, "cannot prepare a snapshot");
+            unreachable(&error)
+        })?;
         loop {
-            let (kind, body) = part;
-            let action = RPCTypes::InstallSnapshot;
-            let reply = self.ask_over(connection, kind, body, action).await?;
-            part = match reply {
-                Reply::HigherVote(vote) => return Ok(SnapshotResponse::new(vote)),
-                Reply::Here if kind == FrameKind::SnapshotEnd => return Err(unexpected(&reply)),
-                Reply::Here if image.is_empty() => (FrameKind::SnapshotEnd, Bytes::new()),
-                Reply::Here => {
-                    let piece_bytes = image.len().min(SNAPSHOT_PIECE_BYTES);
-                    (FrameKind::SnapshotPiece, image.split_to(piece_bytes))
-                }
-                refused => return Err(unexpected(&refused)),
+            let piece = image.split_to(image.len().min(SNAPSHOT_PIECE_BYTES));
+            let kind = if piece.is_empty() {
+                FrameKind::SnapshotEnd
+            } else {
+                FrameKind::SnapshotPiece
             };
+            match self.ask_over(connection, kind, piece, action).await? {
+                Reply::HigherVote(vote) => return Ok(SnapshotResponse::new(vote)),
+                Reply::Here if kind == FrameKind::SnapshotPiece => {}
+                refused => return Err(unexpected(&refused)),
+            }
         }
     }
 }

@@ -20,6 +20,10 @@ pub(crate) async fn log_start(
     cell: &PartitionCell,
     oldest: Option<Timestamp>,
 ) -> Result<Offset, ReadError> {
+    let before = cell.published();
+    if before.local_start > before.log_start {
+        return Ok(before.log_start);
+    }
     let local = local_start(log, cell, oldest).await?;
     let published = cell.published();
     Ok(if published.local_start > published.log_start {

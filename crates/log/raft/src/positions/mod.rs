@@ -104,26 +104,34 @@ async fn local_start(
     cell: &PartitionCell,
     oldest: Option<Timestamp>,
 ) -> Result<Offset, ReadError> {
-    let start = cell.published().local_start;
     let Some(oldest) = oldest else {
-        return Ok(start);
+        return Ok(cell.published().local_start);
     };
-    // A result for a later time cannot be used, because records before it may qualify now.
-    let known = cell.oldest_kept().filter(|known| known.bound <= oldest);
-    if let Some(known) = known
-        && known.appended_at.is_some_and(|time| time >= oldest)
-    {
-        return Ok(known.offset.max(start));
-    }
-    let found = find_kept(log, cell, known, oldest).await;
-    match found {
-        Ok(kept) => {
-            cell.note_oldest_kept(kept);
-            Ok(kept.offset.max(cell.published().local_start))
+    loop {
+        let scope = cell.search_scope();
+        // A result for a later time cannot be used, because records before it may qualify now.
+        let known = cell
+            .oldest_kept(scope)
+            .filter(|known| known.bound <= oldest);
+        if let Some(known) = known
+            && known.appended_at.is_some_and(|time| time >= oldest)
+        {
+            return Ok(known.offset.max(scope.start));
         }
-        // Retention may have deleted the entries during the search.
-        Err(_) if cell.published().local_start > start => Ok(cell.published().local_start),
-        Err(error) => Err(error),
+        let found = find_kept(log, cell, known, oldest).await;
+        let current = cell.search_scope();
+        if !scope.covers(current) {
+            continue;
+        }
+        return match found {
+            Ok(kept) => {
+                cell.note_oldest_kept(scope, kept);
+                Ok(kept.offset.max(current.start))
+            }
+            // Retention may have deleted the entries during the search.
+            Err(_) if current.start > scope.start => Ok(current.start),
+            Err(error) => Err(error),
+        };
     }
 }
 

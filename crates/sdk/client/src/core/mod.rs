@@ -155,9 +155,11 @@ impl Core {
             ErrorCode::DiskFull => self.full_disk_timeout,
             _ if error.exceeded_quota().is_some() => self.full_disk_timeout,
             _ if error.reason() == Some(ErrorReason::ProducersFull) => self.full_disk_timeout,
-            _ if error.reason() == Some(ErrorReason::MessageIdsFull) => {
-                Some(FULL_MESSAGE_IDS_TIMEOUT)
-            }
+            _ if error.reason() == Some(ErrorReason::MessageIdsFull) => Some(
+                self.full_disk_timeout
+                    .unwrap_or(Duration::MAX)
+                    .min(FULL_MESSAGE_IDS_TIMEOUT),
+            ),
             _ => error.missing_majority().and(self.no_majority_timeout),
         };
         limit.map_or(timeout, |limit| limit.min(timeout))

@@ -60,7 +60,7 @@ impl MemoryConfig {
                 machine.bytes
             ));
         }
-        let (mut excess, mut large) = (0, Vec::new());
+        let (mut excess, mut large) = (0_u64, Vec::new());
         let mut size = |setting: &Setting<Number>, default: u64| {
             let bytes = checked.optional(setting).unwrap_or(default);
             excess += bytes.saturating_sub(default);
@@ -90,6 +90,8 @@ impl MemoryConfig {
             ),
             warnings,
         };
+        // Producers get half as much as message ids.
+        excess += config.deduplication_bytes.saturating_sub(limit_bytes / 4) / 2;
         // The pools take about half of what is shared.
         config.shared_bytes = limit_bytes
             .saturating_sub(2 * excess)

@@ -281,7 +281,7 @@ settings! {
          runs are needed. By default 128 MiB, or 1/32 of node.memory_bytes_max if that is less.";
     BROKER_DEDUPLICATION_MEMORY_BYTES: Number = Number::bytes(MIB, TIB),
         "broker.deduplication_memory_bytes", default None, resolved |config| config.raft.deduplication_memory_bytes,
-        "Memory for the message ids of all replicas of the node, about 32 bytes each, and as much again for their producers, \
+        "Memory for the message ids of all replicas of the node, about 32 bytes each, and half as much for their producers, \
          about 280 bytes each. Further ones are refused with OVERLOADED. By default 1/4 of node.memory_bytes_max.";
     BROKER_LEADER_BALANCE_MS: NumberOrOff = NumberOrOff(Number::milliseconds(1, HOUR_MS)),
         "broker.leader_balance_ms", default Some(&"5000"),

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::admin::DeliveryStepKind;
-use flotilla_client::{Client, ClientError, ErrorCode, Publication, Published, TopicName};
+use flotilla_client::{
+    Client, ClientError, ErrorCode, ErrorReason, Publication, Published, TopicName,
+};
 use flotilla_types::ErrorChain;
 use flotilla_types::limits::RECORD_BYTES_MAX;
 use flotilla_worker::Tasks;
@@ -193,7 +195,13 @@ async fn send(context: Arc<Context>, letter: Letter) -> Written {
     context.wait_for_access().await;
     // The write is repeated anyway, and the state names a full disk or quota meanwhile.
     let client = context.node_client.with_full_disk_limit(Duration::ZERO);
-    let published = client.publish(vec![letter.publication.clone()]).await.pop();
+    let mut published = client.publish(vec![letter.publication.clone()]).await.pop();
+    if matches!(&published, Some(Err(error)) if error.reason() == Some(ErrorReason::MessageIdsFull))
+    {
+        // The message may expire before there is room, and a rare duplicate is better than a loss.
+        let without_id = Publication::new(letter.publication.record.clone());
+        published = client.publish(vec![without_id]).await.pop();
+    }
     let stored = published.transpose();
     Written { letter, stored }
 }
