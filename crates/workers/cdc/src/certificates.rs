@@ -9,22 +9,32 @@ use flotilla_net::expiry::{Bundle, ExpiryWatch, Purpose};
 use flotilla_postgres::{TlsMode, TlsSettings};
 use flotilla_types::{ErrorChain, WorkName};
 
+use crate::report::Report;
+
 /// Each new connection reads the files, so they can be replaced while the connector runs.
 const READ_INTERVAL: Duration = Duration::from_secs(60);
 
-pub(crate) async fn watch_expiry(connector: WorkName, tls: TlsSettings) -> Infallible {
+/// Reads the files. The report keeps the watch, so that it outlasts a failed attempt.
+pub(crate) async fn watch_expiry(connector: &WorkName, tls: &TlsSettings, report: &Report) {
     if matches!(tls.mode, TlsMode::Disable) {
-        return std::future::pending().await;
+        return report.set_expiry_watch(None);
     }
-    let mut _watch = None;
-    loop {
-        match read(&connector, &tls).await {
-            Ok(watch) => _watch = Some(watch),
-            Err(error) => {
-                tracing::warn!(%connector, error = %ErrorChain(&error), "cannot read the expiry of a certificate")
-            }
+    match read(connector, tls).await {
+        Ok(watch) => report.set_expiry_watch(Some(watch)),
+        Err(error) => {
+            tracing::warn!(%connector, error = %ErrorChain(&error), "cannot read the expiry of a certificate");
         }
+    }
+}
+
+pub(crate) async fn keep_watching(
+    connector: WorkName,
+    tls: TlsSettings,
+    report: &Report,
+) -> Infallible {
+    loop {
         tokio::time::sleep(READ_INTERVAL).await;
+        watch_expiry(&connector, &tls, report).await;
     }
 }
 

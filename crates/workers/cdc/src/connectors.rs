@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::{OwnedConnector, Secrets};
 use crate::capture::{Capture, Ended, StartOptions, needs_restart, note_lost_changes};
-use crate::certificates::watch_expiry;
+use crate::certificates::{keep_watching, watch_expiry};
 use crate::context::{Context, Scratch};
 use crate::copy::Delivered;
 use crate::error::CaptureError;
@@ -148,7 +148,8 @@ impl Connectors {
             });
         }
         let (settings, source) = resolve::resolve(&connector, context, &report.slot()).await?;
-        let watching = watch_expiry(connector.work.name.clone(), source.tls.clone());
+        watch_expiry(&connector.work.name, &source.tls, report).await;
+        let watching = keep_watching(connector.work.name.clone(), source.tls.clone(), report);
         // The creation of a slot can take long.
         let reconfigured = wait_for_restart(connector.clone(), config.clone());
         let starting = Capture::start(StartOptions {

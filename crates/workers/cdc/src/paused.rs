@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use crate::access::{OwnedConnector, TopicAccess};
 use crate::capture::asks_for_restart;
+use crate::certificates::watch_expiry;
 use crate::context::Context;
 use crate::error::CaptureError;
 use crate::report::Report;
@@ -147,6 +148,7 @@ async fn check(
     }
     let (settings, source) = resolve::resolve(connector, context, &own).await?;
     report.set_names(resolve::own_name(&settings, &own), &settings.publication);
+    watch_expiry(&connector.work.name, &source.tls, report).await;
     let session = Session::connect(&source).await?;
     if !setup::is_here(&session, &own).await? {
         return Ok(None);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use flotilla_client::admin::{ChangeCounts, ConnectorPhase, ConnectorState, TableCopy};
 use flotilla_client::internal::write_connector_state;
 use flotilla_client::{JobOwnership, NodeId};
+use flotilla_net::expiry::ExpiryWatch;
 use flotilla_postgres::{Lsn, PostgresError};
 use flotilla_worker::Clock;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
@@ -116,6 +117,7 @@ struct Inner {
     marked: Mutex<(Vec<String>, Option<String>)>,
     state: Mutex<ConnectorState>,
     verifications: Verifications,
+    expiry_watch: Mutex<Option<ExpiryWatch>>,
 }
 
 impl Inner {
@@ -194,11 +196,16 @@ impl Report {
             gap: Mutex::default(),
             marked: Mutex::default(),
             state: Mutex::new(state),
+            expiry_watch: Mutex::default(),
         }))
     }
 
     pub(crate) fn verifications(&self) -> &Verifications {
         &self.0.verifications
+    }
+
+    pub(crate) fn set_expiry_watch(&self, watch: Option<ExpiryWatch>) {
+        *self.0.expiry_watch.lock() = watch;
     }
 
     pub(crate) fn note_slot(&self, slot: OwnSlot) {

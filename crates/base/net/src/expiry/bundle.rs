@@ -1,7 +1,8 @@
 //! Decides which certificates of a file matter.
 //!
-//! The certificates on the path from a leaf to its root always matter. Other authorities may be in use, so they matter until they
-//! expire: bundles often keep expired roots for years. A certificate that was renewed with the same name and key does not matter.
+//! The certificates on the path from a leaf to its root always matter. Other authorities may be in use, so they matter until
+//! shortly after their expiry: bundles often keep expired roots for years. A certificate that was renewed with the same name and
+//! key does not matter.
 
 use std::path::Path;
 
@@ -14,6 +15,8 @@ use crate::database::certificate::Certificate;
 
 /// TLS accepts no longer path. This also ends a cycle of cross-signed authorities.
 const PATH_LENGTH_MAX: usize = 8;
+/// How long an expired authority is reported if it may be unused.
+const EXPIRED_MS_MAX: u64 = 14 * 86_400_000;
 
 /// The certificates of one setting.
 #[derive(Default)]
@@ -107,8 +110,9 @@ impl Expiries {
     }
 
     pub(crate) fn first(&self, now: Timestamp) -> Option<&Expiry> {
-        let valid = self.optional.iter().filter(|expiry| expiry.at >= now);
-        self.required.iter().chain(valid).min()
+        let since = now.minus_millis(EXPIRED_MS_MAX);
+        let recent = self.optional.iter().filter(|expiry| expiry.at >= since);
+        self.required.iter().chain(recent).min()
     }
 }
 

@@ -67,14 +67,14 @@ fn root_is_renewed_only_by_one_with_its_key() {
 }
 
 #[test]
-fn expired_authority_is_ignored_unless_it_is_the_last() {
+fn long_expired_authority_is_ignored_unless_it_is_the_last() {
     let ca = Bundle::new(
         "ca",
         vec![Holder::new("old").root(2), Holder::new("new").root(9)],
     );
     let expiries = Expiries::of_client(&Bundle::default(), &ca);
-    let ends = [0, 5, 10].map(|now| first(&expiries, now).unwrap().1);
-    assert_eq!(ends, [2, 9, 9]);
+    let ends = [0, 5, 15 * 86_400].map(|now| first(&expiries, now).unwrap().1);
+    assert_eq!(ends, [2, 2, 9]);
 }
 
 #[test]

@@ -36,7 +36,7 @@ pub(super) fn record() {
     for (purpose, expiry) in expiry::current() {
         let (kind, name) = kind_and_name(&purpose);
         let mut labels = vec![("certificate", kind.to_owned())];
-        labels.extend(name.map(|name| ("name", name.to_owned())));
+        labels.extend(name.map(|name| (kind, name.to_owned())));
         gauge!(EXPIRY, &labels).set(expiry.at.as_millis() as f64 / 1_000.0);
     }
 }
