@@ -66,14 +66,15 @@ async fn stopped_services_cause_a_finding_and_make_room_for_new_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dead_letter_topic_is_deleted_with_its_subscription_only_on_request() {
+async fn deletion_of_a_subscription_names_the_topic_that_stays() {
     let cluster = Cluster::start(1).await;
     create(&cluster.client().await, &name("orders"), 1, 1).await;
-    for (option, stays) in [("", true), (" --delete-dead-letters", false)] {
-        command(&cluster, "subscription create mail --topic orders --pull").await;
-        let said = command(&cluster, &format!("subscription delete mail --yes{option}")).await;
-        assert_eq!(said.contains("topic delete mail_errors"), stays, "{said}");
-        let topics = command(&cluster, "topic list").await;
-        assert_eq!(topics.contains("mail_errors"), stays, "{topics}");
-    }
+    command(&cluster, "subscription create mail --topic orders --pull").await;
+    let said = command(&cluster, "subscription delete mail --yes").await;
+    assert!(said.contains("topic mail_errors stays"), "{said}");
+    assert!(
+        command(&cluster, "topic list")
+            .await
+            .contains("mail_errors")
+    );
 }

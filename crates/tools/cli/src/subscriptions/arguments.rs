@@ -65,7 +65,7 @@ pub enum SubscriptionCommand {
     Leases(NameArgs),
     /// Delete a subscription; its dead-letter topic stays
     ///
-    /// That topic counts towards the limit of replicas even if it is empty. --delete-dead-letters deletes it, too.
+    /// That topic counts towards the limit of replicas even if it is empty. `topic delete` removes it.
     /// On a terminal, the command asks for confirmation.
     Delete(DeleteArgs),
 }
@@ -162,9 +162,6 @@ pub struct DeleteArgs {
     /// Name of the subscription
     #[arg(value_parser = WorkName::parse)]
     pub(super) name: WorkName,
-    /// Also delete its dead-letter topic, with all records
-    #[arg(long)]
-    pub(super) delete_dead_letters: bool,
     #[command(flatten)]
     pub(super) confirmation: Confirmation,
 }

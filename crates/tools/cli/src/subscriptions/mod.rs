@@ -137,12 +137,7 @@ pub(crate) async fn run(
             queues::leases(name, &global.connect().await?, format, output).await
         }
         SubscriptionCommand::Delete(args) => {
-            let extent = if args.delete_dead_letters {
-                " and its dead letters"
-            } else {
-                ""
-            };
-            let question = format!("Delete subscription {}{extent} (y/n)", args.name);
+            let question = format!("Delete subscription {} (y/n)", args.name);
             if !args
                 .confirmation
                 .is_given(&question, prompt(user, output, ""))
@@ -239,14 +234,9 @@ async fn delete(
         args.name
     )))?;
     let topic = dead_letter_topic(&args.name);
-    if args.delete_dead_letters {
-        let deleted = admin.delete_topic(&topic).await;
-        deleted.map_err(CommandError::cluster(format!(
-            "delete topic {topic} after deleting its subscription"
-        )))?;
-    } else if matches!(format, OutputFormat::Table) {
+    if matches!(format, OutputFormat::Table) {
         output.note(format_args!(
-            "the dead-letter topic stays: `flotilla topic delete {topic}` deletes it"
+            "topic {topic} stays: delete it if nothing else uses it, and its records are not needed"
         ));
     }
     render::requested(&args.name, "deleted", format, output)
