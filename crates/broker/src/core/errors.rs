@@ -315,9 +315,7 @@ pub(crate) fn from_group_rejection(rejection: &GroupRejection) -> ApiError {
 
 pub(crate) fn from_job_rejection(rejection: &JobRejection) -> ApiError {
     let advice = match rejection {
-        JobRejection::CoordinatorFull { .. } => {
-            "use fewer jobs: jobs without an owner are deleted after a week"
-        }
+        JobRejection::CoordinatorFull { .. } => "release unused jobs",
         JobRejection::JobHeld { .. } => "wait until the owner releases it or its session times out",
     };
     ApiError::new(rejection.code(), format!("{rejection}: {advice}"))

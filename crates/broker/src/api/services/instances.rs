@@ -1,5 +1,6 @@
 //! The calls about one service, which the leader of its coordinator handles.
 
+use flotilla_protocol::services::inbox_topic;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
@@ -303,6 +304,7 @@ impl CoordinatorCall for v1::DeleteServiceRequest {
         _: &Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &registry.node;
+        let had_inbox = node.state().topic_named(&inbox_topic(&service)).is_some();
         // The inbox is deleted first, so that the call can be repeated if this fails.
         let has_instances = |known: &Service| !known.instances.is_empty();
         if coordinator.look(|state| {
@@ -310,14 +312,18 @@ impl CoordinatorCall for v1::DeleteServiceRequest {
                 .services()
                 .service(service.as_str())
                 .map(has_instances)
-        }) == Some(false)
+        }) != Some(true)
         {
             if !self.delete_messages {
                 inbox::refuse_messages(node, &service).await?;
             }
             inbox::delete(node, &service).await?;
         }
-        propose(node, coordinator, &service, ServiceCommand::Delete).await?;
+        match propose(node, coordinator, &service, ServiceCommand::Delete).await {
+            // The type was evicted while its first message created the inbox.
+            Err(error) if error.code == ErrorCode::UnknownService && had_inbox => {}
+            outcome => outcome?,
+        }
         tracing::info!(%service, "a service is deleted");
         Ok(v1::DeleteServiceResponse {})
     }
@@ -347,6 +353,7 @@ async fn register(
             Err(error) if error.code == ErrorCode::CoordinatorFull => error,
             outcome => return outcome,
         };
+        node.catch_up().await?;
         let metadata = node.state();
         let unused = match coordinator.look(|state| plan_eviction(state.services(), &metadata)) {
             Eviction::Unnecessary => continue,

@@ -26,7 +26,7 @@ pub enum JobOutcome {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JobRejection {
     #[error(
-        "cannot create job {job}: its coordinator already has the maximum of {COORDINATOR_JOBS_MAX} jobs: release unused ones"
+        "cannot create job {job}: its coordinator already has the maximum of {COORDINATOR_JOBS_MAX} jobs"
     )]
     CoordinatorFull { job: JobName },
     #[error("job {job} is owned by {owner}{}", named(client_name))]
