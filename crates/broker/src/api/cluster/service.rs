@@ -198,6 +198,7 @@ impl LocalCall for v1::DescribeNodesRequest {
         let mut nodes = super::nodes::describe(node, service.reporter.get(), self, origin).await;
         for report in &mut nodes {
             Viewer { node, origin }.metrics(&mut report.metrics);
+            Viewer { node, origin }.conditions(&mut report.conditions);
         }
         Ok(v1::DescribeNodesResponse { nodes })
     }

@@ -116,6 +116,13 @@ impl Viewer<'_> {
         }
     }
 
+    /// Only administrators get the conditions in full.
+    pub(super) fn conditions(self, conditions: &mut [v1::NodeCondition]) {
+        if !self.node.may_everything(self.origin.caller()) {
+            conditions.iter_mut().for_each(hide_holder);
+        }
+    }
+
     fn hide(self, partition: &mut v1::TopicPartition, raft_group: u32) -> bool {
         let is_hidden = !self.sees(&partition.topic);
         if is_hidden {
@@ -128,6 +135,19 @@ impl Viewer<'_> {
     fn sees(self, topic: &str) -> bool {
         self.node.sees(self.origin, Resource::Topic(topic))
     }
+}
+
+/// Replaces a message that can name the topic, subject, connector or principal that uses most of a limit.
+fn hide_holder(condition: &mut v1::NodeCondition) {
+    let extent = match condition.kind.as_str() {
+        "near-limit" | "deduplication-nearly-full" => "nearly reached",
+        "deduplication-full" => "reached",
+        _ => return,
+    };
+    condition.message = format!(
+        "the limit of {} is {extent}; administrators and the log of the node get the details",
+        condition.subject
+    );
 }
 
 /// The resources in the labels of one line of Prometheus's text format. Their names have neither commas nor quotes. Other values
@@ -155,6 +175,18 @@ fn named_in(line: &str) -> impl Iterator<Item = Resource<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn condition_about_a_limit_names_only_the_limit() {
+        let mut condition = v1::NodeCondition {
+            kind: "near-limit".to_owned(),
+            subject: "subject_versions".to_owned(),
+            message: "subject payroll has 8000 versions".to_owned(),
+        };
+        hide_holder(&mut condition);
+        assert!(condition.message.contains("subject_versions"));
+        assert!(!condition.message.contains("payroll"));
+    }
 
     #[test]
     fn labels_name_their_resources() {
