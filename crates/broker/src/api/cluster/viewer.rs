@@ -117,8 +117,11 @@ impl Viewer<'_> {
     }
 
     /// Only administrators get the conditions in full.
-    pub(super) fn conditions(self, conditions: &mut [v1::NodeCondition]) {
+    pub(super) fn conditions(self, conditions: &mut Vec<v1::NodeCondition>) {
         if !self.node.may_everything(self.origin.caller()) {
+            conditions.retain(|condition| {
+                subject_of(condition).is_none_or(|resource| self.node.sees(self.origin, resource))
+            });
             conditions.iter_mut().for_each(hide_holder);
         }
     }
@@ -134,6 +137,15 @@ impl Viewer<'_> {
 
     fn sees(self, topic: &str) -> bool {
         self.node.sees(self.origin, Resource::Topic(topic))
+    }
+}
+
+/// The subscription or connector that a condition is about.
+fn subject_of(condition: &v1::NodeCondition) -> Option<Resource<'_>> {
+    match condition.subject.split_once(' ')? {
+        ("subscription", name) => Some(Resource::Group(name)),
+        ("connector", name) => Some(Resource::Connector(name)),
+        _ => None,
     }
 }
 
@@ -186,6 +198,21 @@ mod tests {
         hide_holder(&mut condition);
         assert!(condition.message.contains("subject_versions"));
         assert!(!condition.message.contains("payroll"));
+    }
+
+    #[test]
+    fn conditions_name_their_resources() {
+        for (subject, expected) in [
+            ("node 2", None),
+            ("subscription s", Some(Resource::Group("s"))),
+            ("connector c", Some(Resource::Connector("c"))),
+        ] {
+            let condition = v1::NodeCondition {
+                subject: subject.to_owned(),
+                ..v1::NodeCondition::default()
+            };
+            assert_eq!(subject_of(&condition), expected);
+        }
     }
 
     #[test]
