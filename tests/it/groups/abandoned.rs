@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use flotilla_client::{
-    Admin, ClientError, ErrorCode, GroupId, Offset, PartitionName, ProducerRecord, Timestamp,
+    Admin, ClientError, ErrorCode, GroupConfig, GroupId, Offset, OffsetSpec, PartitionName,
+    ProducerRecord, Subscription, Timestamp,
 };
 use flotilla_harness::cluster::{Cluster, flotilla};
 use flotilla_harness::condition::until;
@@ -11,6 +12,7 @@ use flotilla_harness::phase::phase;
 use flotilla_types::partition_of_key;
 use futures::{StreamExt, stream};
 
+use super::initial_offsets::wait_for_assignment;
 use crate::support::faketime::speed_up_clocks;
 use crate::support::topics::{FIRST, create, name, publish_with_ids};
 
@@ -41,6 +43,25 @@ async fn commit(admin: &Admin, group: &GroupId, offset: u64) -> Result<(), Clien
     admin.commit_offsets(group, &offsets).await?.remove(0).1
 }
 
+/// Leaves a group whose only unread record is in a topic that was created after its member had stopped.
+async fn await_later_topic(cluster: &Cluster, group: &GroupId) {
+    let client = cluster.client().await;
+    let topics = Subscription::Topics(vec![name("orders"), name("refunds")]);
+    let config = GroupConfig {
+        start: OffsetSpec::Latest,
+        ..GroupConfig::new(group.clone(), topics)
+    };
+    let mut consumer = client.group_consumer(config).unwrap();
+    wait_for_assignment(&mut consumer, 1).await;
+    consumer.close().await.unwrap();
+    create(&client, &name("refunds"), 1, 1).await;
+    publish_with_ids(
+        &client,
+        vec![ProducerRecord::new(name("refunds"), "refund")],
+    )
+    .await;
+}
+
 /// Restarts the node with a short expiry and fast clocks, and waits until groups have expired. Returns the others.
 async fn expire(cluster: &mut Cluster, policy: &str) -> Vec<GroupId> {
     cluster.kill_all();
@@ -65,7 +86,9 @@ async fn full_coordinator_evicts_only_groups_without_unread_records() {
     let with_room = groups_of(1).next().unwrap();
     commit(&admin, &behind, END - 1).await.unwrap();
     commit(&admin, &with_room, END).await.unwrap();
-    let abandoned: Vec<_> = groups.take(COORDINATOR_GROUPS_MAX - 1).collect();
+    let awaiting = groups.next().unwrap();
+    await_later_topic(&cluster, &awaiting).await;
+    let abandoned: Vec<_> = groups.take(COORDINATOR_GROUPS_MAX - 2).collect();
     let add = async |group| commit(&admin, group, END).await.unwrap();
     stream::iter(&abandoned).for_each_concurrent(64, add).await;
 
@@ -82,7 +105,7 @@ async fn full_coordinator_evicts_only_groups_without_unread_records() {
 
     phase("the expiry makes room");
     let left = expire(&mut cluster, "keep_unread").await;
-    assert!(left.contains(&behind) && left.contains(&with_room));
+    assert!(left.contains(&behind) && left.contains(&awaiting) && left.contains(&with_room));
     commit(&admin, &new, END).await.unwrap();
 }
 

@@ -56,7 +56,7 @@ async fn produce(client: &Client, topic: &TopicName, partition: u32, values: &[&
 }
 
 /// Polls until this many partitions are assigned to the member. It has started to read them by then.
-async fn wait_for_assignment(consumer: &mut GroupConsumer, count: usize) {
+pub(super) async fn wait_for_assignment(consumer: &mut GroupConsumer, count: usize) {
     until("the member has its partitions", TIMEOUT, async || {
         consumer.poll(0).await.unwrap();
         (consumer.assignment().len() == count).then_some(())

@@ -64,6 +64,11 @@ impl Group {
         since.is_some_and(|next_then| topic >= *next_then)
     }
 
+    /// The topics and patterns to which the group has subscribed, each with the id of the next topic at that time.
+    pub fn interests(&self) -> &BTreeMap<Interest, TopicId> {
+        &self.settled.interests
+    }
+
     pub fn has_subscribed(&self, interest: &Interest) -> bool {
         self.settled.interests.contains_key(interest)
     }

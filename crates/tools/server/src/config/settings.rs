@@ -306,7 +306,8 @@ settings! {
     BROKER_TRANSACTIONAL_ID_EXPIRY_MS: Number = Number::milliseconds(300_000, 10 * 365 * 24 * HOUR_MS),
         "broker.transactional_id_expiry_ms", default Some(&"604800000"),
         "Time without use after which a transactional id is forgotten, the same on all nodes. A transaction of one call \
-         that is repeated after this time is committed again. Kafka calls it transactional.id.expiration.ms.";
+         that is repeated after this time is committed again. Choose more than a recovery from a lost majority takes: a \
+         recovered partition that lacks the commit marker of a forgotten id aborts its records. Kafka calls it transactional.id.expiration.ms.";
     BROKER_TRANSACTION_TIMEOUT_MS_MAX: Number = Number::milliseconds(60_000, 24 * HOUR_MS),
         "broker.transaction_timeout_ms_max", default Some(&"900000"),
         "Maximum timeout of a transaction, the same on all nodes. Kafka calls it transaction.max.timeout.ms.";

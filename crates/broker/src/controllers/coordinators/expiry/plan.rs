@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_state::groups::{CoordinatorCommand, CoordinatorState, Group};
+use flotilla_state::groups::{CoordinatorCommand, CoordinatorState, Group, Interest};
 use flotilla_state::limits::COORDINATOR_GROUPS_MAX;
 use flotilla_state::metadata::{FormatLevel, MetadataState};
 use flotilla_types::internal_names::PREFIX;
@@ -129,7 +129,24 @@ impl ExpiryPlan<'_> {
         })
     }
 
+    /// Whether the group may have to read a topic that was created after it had subscribed, and in which it has no offset yet.
+    /// Matching the patterns of thousands of groups would take too long, so every later topic counts for a pattern.
+    fn awaits_topic(&self, group: &Group) -> bool {
+        group
+            .interests()
+            .iter()
+            .any(|(interest, since)| match interest {
+                Interest::Topic(name) => self.metadata.topic_named(name).is_some_and(|topic| {
+                    topic.id >= *since && group.topics().all(|read| read != topic.id)
+                }),
+                Interest::Pattern(_) => self.metadata.next_topic() > *since,
+            })
+    }
+
     fn has_read_all(&self, group: &Group, read_ends: &ReadEnds) -> bool {
+        if self.awaits_topic(group) {
+            return false;
+        }
         let committed = group.offsets().keys().copied();
         let all = group.topics().flat_map(|topic| self.partitions(topic));
         // The committed ones include those that the metadata of this node lacks.

@@ -14,7 +14,7 @@ pub(crate) struct ClusterBody {
     pub(crate) answered_by: u64,
     pub(crate) metadata_leader: Option<u64>,
     pub(crate) taken_at_ms: i64,
-    /// The worst first. After 100 with the same code and severity, one finding counts the others.
+    /// The worst first.
     pub(crate) findings: Vec<ClusterFindingBody>,
     pub(crate) nodes: Vec<NodeBody>,
     pub(crate) partitions: PartitionCountsBody,

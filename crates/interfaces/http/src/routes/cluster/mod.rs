@@ -10,7 +10,7 @@ use flotilla_client::admin::{
     ClusterDescription, NodeDescription, PartitionDescription, Replication,
 };
 use flotilla_client::{ErrorCode, NodeId, Offset, TopicName};
-use flotilla_doctor::{Examination, Finding, Scope};
+use flotilla_doctor::{Examination, Scope};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -22,8 +22,6 @@ use super::access::require_describe;
 use crate::extract::{Caller, InQuery};
 use crate::problem::Problem;
 use crate::state::HttpState;
-
-const FINDING_REPEATS_MAX: usize = 100;
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -110,7 +108,8 @@ pub(crate) async fn examine(
         answered_by: cluster.answered_by.get(),
         metadata_leader: cluster.metadata_leader.map(|leader| leader.node.get()),
         taken_at_ms: survey.taken_at.as_millis(),
-        findings: Finding::abridge(&examination.findings(), FINDING_REPEATS_MAX)
+        findings: examination
+            .findings()
             .iter()
             .map(ClusterFindingBody::from)
             .collect(),
