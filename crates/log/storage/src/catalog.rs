@@ -31,8 +31,6 @@ pub(crate) struct SharedSegment {
     pub(crate) live_bytes: u64,
     /// The size of the pieces of groups that were removed or reset. Unlike a purge, that says nothing about the rest of the file.
     pub(crate) abandoned_bytes: u64,
-    /// A piece begins below the purge point of its group.
-    pub(crate) has_purged_prefix: bool,
     pub(crate) awaits_erasure: bool,
     /// When the file last lost a piece.
     pub(crate) changed_at: Duration,
@@ -48,6 +46,11 @@ impl Catalog {
         let id = SegmentId::new(self.next_number, family);
         self.reserve(id);
         id
+    }
+
+    /// Allocates no further id in this column family until the next start.
+    pub(crate) fn avoid_family(&mut self, family: u16) {
+        *self.family_files.entry(family).or_default() += FAMILY_FILES_MAX;
     }
 
     /// Ensures that this id is not allocated again.
@@ -106,12 +109,6 @@ impl Catalog {
         }
     }
 
-    pub(crate) fn note_purged_prefix(&mut self, piece: &Piece) {
-        if let EntryFamily::Shared(id) = piece.family {
-            self.get_mut(id).has_purged_prefix = true;
-        }
-    }
-
     pub(crate) fn dead(&self) -> impl Iterator<Item = SegmentId> {
         self.dead.iter().copied()
     }
@@ -124,8 +121,7 @@ impl Catalog {
     /// Marks every segment that has a deleted entry.
     pub(crate) fn begin_erasure(&mut self) {
         for segment in self.segments.values_mut() {
-            segment.awaits_erasure =
-                segment.has_purged_prefix || segment.live_bytes < segment.entry_bytes;
+            segment.awaits_erasure = segment.live_bytes < segment.entry_bytes;
         }
     }
 

@@ -259,9 +259,6 @@ fn reconcile(engine: &Engine, stored: Stored, recovered: &Recovered) -> Result<(
                 }
             }
             kept.iter().for_each(|piece| stored.catalog.retain(piece));
-            if let Some(piece) = kept.first().filter(|piece| piece.first < start) {
-                stored.catalog.note_purged_prefix(piece);
-            }
             join(engine, &groups.open(*id), kept, known);
         }
     }

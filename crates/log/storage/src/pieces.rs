@@ -19,6 +19,22 @@ pub(crate) struct Piece {
     pub(crate) closed: bool,
 }
 
+impl Piece {
+    /// The part from one of its entries on. Its size is an estimate, and never zero.
+    pub(crate) const fn starting_at(self, first: LogIndex) -> Self {
+        let end = self.last.get() + 1;
+        let bytes = self
+            .bytes
+            .saturating_mul(end - first.get())
+            .div_ceil(end - self.first.get());
+        Self {
+            first,
+            bytes,
+            ..self
+        }
+    }
+}
+
 /// In order, and without gaps above the purge point.
 #[derive(Debug, Default)]
 pub(crate) struct Pieces {
@@ -71,8 +87,20 @@ impl Pieces {
         replaced
     }
 
+    /// Returns what was removed. Only a piece in a shared segment can be cut, because the others are known by their first entry.
     pub(crate) fn remove_through(&mut self, last: LogIndex) -> Vec<Piece> {
-        let removed = self.remove(0..self.count_through(last));
+        let mut removed = self.remove(0..self.count_through(last));
+        if let Some(piece) = self.at(last)
+            && matches!(piece.family, EntryFamily::Shared(_))
+        {
+            let rest = piece.starting_at(last.next());
+            self.put(rest);
+            removed.push(Piece {
+                last,
+                bytes: piece.bytes - rest.bytes,
+                ..piece
+            });
+        }
         self.list.shrink_to(2 * self.list.len());
         removed
     }

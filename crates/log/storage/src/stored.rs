@@ -22,6 +22,7 @@ const LISTS_PER_READ: usize = 256;
 /// The information from the tables before the journal is read.
 pub(crate) struct Stored {
     pub(crate) identity: Option<Identity>,
+    /// Sorted.
     pub(crate) removed: Vec<RaftGroupId>,
     /// No piece in it is retained yet.
     pub(crate) catalog: Catalog,
@@ -149,7 +150,9 @@ impl Stored {
         };
         self.catalog.insert(id, segment);
         for run in list.runs {
-            if self.pieces_lives.get(&run.group) > Some(&run.life) {
+            let is_removed = self.removed.binary_search(&run.group).is_ok();
+            if is_removed || self.pieces_lives.get(&run.group) > Some(&run.life) {
+                self.catalog.get_mut(id).abandoned_bytes += run.bytes;
                 continue;
             }
             self.pieces.entry(run.group).or_default().push(Piece {
@@ -204,8 +207,8 @@ pub(crate) fn select_pieces(mut pieces: Vec<Piece>, start: LogIndex) -> (Vec<Pie
         if piece.last < end {
             return true;
         }
-        if end > start && matches!(piece.family, EntryFamily::Shared(_)) {
-            piece.first = piece.first.max(end);
+        if piece.first < end && matches!(piece.family, EntryFamily::Shared(_)) {
+            *piece = piece.starting_at(end);
         }
         end = piece.last.next();
         false

@@ -121,6 +121,11 @@ impl Journal {
         self.shared.files.lock().bytes()
     }
 
+    /// Whether less than half of the files is needed.
+    pub(crate) fn is_mostly_dead(&self) -> bool {
+        self.entry_bytes() < self.bytes() / 2
+    }
+
     /// Bytes of the entries that are not in a segment.
     pub(crate) fn entry_bytes(&self) -> u64 {
         let groups = self.shared.groups.read();

@@ -74,7 +74,7 @@ fn sweep_reset(engine: &Engine, id: RaftGroupId) -> Result<Vec<Piece>, StorageEr
     Ok(pieces)
 }
 
-/// Deletes the pieces below the durable purge point. A piece that extends beyond it is kept, but readers do not see its purged part.
+/// Deletes the pieces below the durable purge point. Readers do not see the purged part of a piece that extends beyond it.
 fn drop_purged(engine: &Engine, id: RaftGroupId) -> Result<Vec<Piece>, StorageError> {
     let Some(log) = engine.sealed_log(id) else {
         return Ok(Vec::new());
@@ -101,9 +101,6 @@ fn drop_purged(engine: &Engine, id: RaftGroupId) -> Result<Vec<Piece>, StorageEr
     }
     let pieces = log.forget_through(last);
     engine.catalog.lock().release(&pieces, engine.clock.now());
-    if let Some(piece) = log.piece_at(last) {
-        engine.catalog.lock().note_purged_prefix(&piece);
-    }
     Ok(pieces)
 }
 

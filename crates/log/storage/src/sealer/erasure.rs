@@ -10,12 +10,14 @@ use flotilla_types::ErrorChain;
 use super::leftover_collector::LeftoverCollector;
 use super::pending::Pending;
 use super::rewriter::Rewriter;
+use super::run;
 use crate::engine::Engine;
+use crate::error::StorageError;
 use crate::rows::{RowWork, TABLE_ROOM_BYTES};
 use crate::stored::damaged;
 use crate::tables::{Change, RowFamily, TablesError, keys, values};
 
-/// The longest interval at which the age is stored, and at which a failed sweep is repeated.
+/// The longest interval at which the age is stored, and at which a failed rotation is repeated.
 const TICK_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Erasure {
@@ -33,6 +35,10 @@ enum State {
     Rotating {
         began: Duration,
         pending: Pending,
+    },
+    RotationFailed {
+        began: Duration,
+        retry_at: Duration,
     },
     Sweeping {
         began: Duration,
@@ -87,8 +93,10 @@ impl Erasure {
                 },
                 Some(Err(error)) => {
                     tracing::warn!(error = %error.chain(), "cannot erase deleted records from the journal; trying again later");
-                    self.next_sweep = now + tick(engine);
-                    State::Waiting
+                    State::RotationFailed {
+                        began,
+                        retry_at: now + tick(engine),
+                    }
                 }
             },
             State::Sweeping { began, .. } if self.is_complete(engine, rewriter, collector) => {
@@ -97,10 +105,9 @@ impl Erasure {
                 State::Waiting
             }
             // A file that cannot be rewritten does not hold up later deletions.
-            State::Waiting | State::Sweeping { .. } if now >= self.next_sweep => {
-                self.begin(engine, rewriter, collector)
-            }
-            State::Waiting | State::Sweeping { .. } => return false,
+            _ if now >= self.next_sweep => self.begin(engine, rewriter, collector),
+            State::RotationFailed { began, retry_at } if now >= retry_at => rotate(engine, began),
+            State::Waiting | State::RotationFailed { .. } | State::Sweeping { .. } => return false,
         };
         true
     }
@@ -115,16 +122,7 @@ impl Erasure {
         self.next_sweep = began + period(engine);
         rewriter.begin_erasure(engine);
         collector.begin_erasure();
-        let (pending, done) = Pending::new();
-        if engine
-            .space
-            .has_room_for(2 * engine.config.journal_file_bytes)
-        {
-            engine.journal.rotate(done);
-        } else {
-            done(Err(TablesError::no_space().into()));
-        }
-        State::Rotating { began, pending }
+        rotate(engine, began)
     }
 
     fn is_complete(
@@ -166,6 +164,23 @@ impl Erasure {
             );
         }
     }
+}
+
+fn rotate(engine: &Engine, began: Duration) -> State {
+    let (pending, done) = Pending::new();
+    match drop_other_files(engine) {
+        Ok(()) => engine.journal.rotate(done),
+        Err(error) => done(Err(error)),
+    }
+    State::Rotating { began, pending }
+}
+
+fn drop_other_files(engine: &Engine) -> Result<(), StorageError> {
+    if engine.damage.groups().is_empty() {
+        engine.tables.drop_damaged_files()?;
+    }
+    run::check_room(engine, 2 * engine.config.journal_file_bytes)?;
+    Ok(engine.tables.flush()?)
 }
 
 fn period(engine: &Engine) -> Duration {

@@ -122,8 +122,10 @@ impl LeftoverCollector {
             None if self.is_worthwhile(engine)? => Goal::Space,
             None => return Ok(false),
         };
-        drop_purged_prefixes(engine)?;
-        compact(engine)?;
+        if engine.tables.leftover_file_bytes()? > 0 {
+            drop_purged(engine)?;
+            compact(engine)?;
+        }
         self.state = State::Collecting(Pass {
             goal,
             files: engine.tables.leftover_files()?.into(),
@@ -197,15 +199,14 @@ impl Pass {
     }
 }
 
-/// Small values are stored with their keys, so no file of a pass would show them.
-fn drop_purged_prefixes(engine: &Engine) -> Result<(), TablesError> {
+/// Small values are stored with their keys, so no file of a pass would show the purged ones.
+fn drop_purged(engine: &Engine) -> Result<(), TablesError> {
     let mut changes = Vec::new();
     for log in engine.sealed_logs() {
-        let start = log.start();
-        if let Some((_, piece)) = log.partly_purged(EntryFamily::Leftovers)
-            && piece.first < start
-        {
-            changes.push(Change::DropLeftovers(log.group, piece.first..start));
+        let purged = LogIndex::new(0)..log.start();
+        // After a reset that a crash may undo, the purge point says nothing about the stored entries.
+        if !purged.is_empty() && !log.needs(EntryFamily::Leftovers, purged.start) {
+            changes.push(Change::DropLeftovers(log.group, purged));
         }
     }
     if !engine.space.finds_room_for(TABLE_ROOM_BYTES) {
@@ -215,10 +216,12 @@ fn drop_purged_prefixes(engine: &Engine) -> Result<(), TablesError> {
 }
 
 fn compact(engine: &Engine) -> Result<(), TablesError> {
-    if engine.tables.leftover_file_bytes()? == 0 {
-        return Ok(());
-    }
-    if !engine.space.finds_room_for(TABLE_ROOM_BYTES) {
+    // Only the keys of live entries are written, and they are at most about twice as large as these.
+    let key_bytes = engine
+        .tables
+        .leftover_key_bytes()?
+        .min(2 * engine.usage().leftover_bytes);
+    if !engine.space.finds_room_for(key_bytes + TABLE_ROOM_BYTES) {
         return Err(TablesError::no_space());
     }
     engine.tables.compact_leftovers()

@@ -9,8 +9,10 @@ use std::time::Duration;
 use crate::catalog::{Catalog, SharedSegment};
 use crate::tables::keys::SegmentId;
 
-/// The partitions of a topic are removed or trimmed one after the other. A file waits this long after each loss.
-const SETTLING_TIME: Duration = Duration::from_secs(10);
+/// A file that has lost entries within this time is probably about to lose more.
+const SETTLING_TIME: Duration = Duration::from_secs(30);
+/// The same after a removal, because the partitions of a topic are removed one after the other.
+const REMOVAL_TIME: Duration = Duration::from_secs(10);
 /// Small files are merged when there are this many of a similar size, so a byte is rewritten once for each such factor.
 const MERGE_WIDTH: usize = 8;
 /// Bounds the time of one step.
@@ -30,16 +32,12 @@ type Source<'a> = (SegmentId, &'a SharedSegment);
 
 /// Segments of one class, whose live runs go into one new file. Empty if there is nothing to do.
 pub(super) fn plan(catalog: &Catalog, situation: Situation) -> Vec<SegmentId> {
-    let sources = fitting(wasteful(catalog, situation), situation);
-    if !sources.is_empty() || situation.lacks_space {
+    // Merging is little work, and must not wait for hours behind an erasure.
+    let sources = fitting(small(catalog, situation), situation);
+    if sources.len() > 1 && !situation.lacks_space {
         return sources;
     }
-    let sources = fitting(small(catalog, situation), situation);
-    if sources.len() > 1 {
-        sources
-    } else {
-        Vec::new()
-    }
+    fitting(wasteful(catalog, situation), situation)
 }
 
 /// The files whose dead space should be freed, the emptiest first.
@@ -60,7 +58,8 @@ fn wasteful(catalog: &Catalog, situation: Situation) -> Vec<Source<'_>> {
         let is_sparse = settled_dead_bytes > live_bytes / 8
             && segment.dead_file_bytes() > segment.file_bytes / 4;
         let is_abandoned = segment.abandoned_bytes > segment.entry_bytes / 8;
-        is_settled(segment) && (is_sparse || is_abandoned)
+        (is_sparse && is_settled(segment))
+            || (is_abandoned && situation.now >= segment.changed_at + REMOVAL_TIME)
     };
     let mut sources: Vec<_> = available(catalog, situation)
         .filter(|(_, segment)| segment.awaits_erasure || is_wasteful(segment))

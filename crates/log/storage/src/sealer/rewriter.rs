@@ -96,14 +96,14 @@ impl Rewriter {
     fn rewrite(&mut self, engine: &Engine, pacer: &mut Pacer) -> Result<bool, StorageError> {
         let situation = situation(engine);
         let sources = plan(&engine.catalog.lock(), situation);
-        let job = if !sources.is_empty() {
+        let job = if !self.fragmented.is_empty() && !situation.lacks_space {
+            self.take_fragments(engine, situation)
+        } else if !sources.is_empty() {
             live_runs(engine, &sources)?
         } else if situation.lacks_space {
             return Ok(find_more_room(engine, situation));
         } else if let Some(job) = self.take_old_segment(engine, situation) {
             job
-        } else if !self.fragmented.is_empty() {
-            self.take_fragments(engine, situation)
         } else {
             return Ok(false);
         };

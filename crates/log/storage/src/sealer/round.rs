@@ -85,7 +85,7 @@ impl Round {
         let is_urgent = kept_from.is_some() || bytes > config.journal_bytes_max / 2 * 3;
         if !is_urgent || !matches!(self, Self::Stuck { .. }) {
             COPY_BYTES_MAX.min(config.journal_file_bytes / 16)
-        } else if kept_from.is_some() || journal.entry_bytes() < bytes / 2 {
+        } else if kept_from.is_some() || journal.is_mostly_dead() {
             u64::MAX
         } else {
             config.journal_file_bytes / 4 * 3
@@ -96,6 +96,7 @@ impl Round {
 fn is_over_budget(engine: &Engine) -> bool {
     engine.journal.bytes() > engine.config.journal_bytes_max
         || engine.journal.index_bytes() > engine.config.journal_index_bytes_max
+        || (engine.space.missing_bytes() > 0 && engine.journal.is_mostly_dead())
 }
 
 /// The groups that can release entries, from as many of the oldest files before `end` as necessary to get well below the

@@ -8,6 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_types::Defect;
+
 use super::pacer::Pacer;
 use super::run::{self, Source};
 use crate::catalog::SharedSegment;
@@ -17,7 +19,7 @@ use crate::retention::RunClass;
 use crate::sealed::{Run, SealedLog};
 use crate::tables::keys::{self, SegmentId};
 use crate::tables::run_list::{ListedRun, RunList};
-use crate::tables::{Change, Durability, EntryFamily, RowFamily, SegmentWriter};
+use crate::tables::{Change, Durability, EntryFamily, RowFamily, SegmentWriter, TablesError};
 
 pub(super) struct SegmentBuilder<'a> {
     engine: &'a Engine,
@@ -44,12 +46,16 @@ impl<'a> SegmentBuilder<'a> {
         source: Source,
     ) -> Result<Self, StorageError> {
         let id = engine.catalog.lock().allocate();
+        let writer = engine.tables.begin_shared_segment(id);
+        if matches!(writer, Err(TablesError::UnusableFamily(_))) {
+            engine.catalog.lock().avoid_family(id.family());
+        }
         Ok(Self {
             engine,
             id,
             class,
             source,
-            writer: engine.tables.begin_shared_segment(id)?,
+            writer: writer?,
             runs: Vec::new(),
             entry_bytes: 0,
             started: engine.clock.now(),
@@ -94,7 +100,9 @@ impl<'a> SegmentBuilder<'a> {
         };
         // After a failure below it stays dead, so whatever exists of it is deleted.
         engine.catalog.lock().insert(self.id, segment);
-        engine.tables.write(&[self.listing()], Durability::Synced)?;
+        if !(Defect::RewriteUnlisted.is_planted() && self.source == Source::Pieces) {
+            engine.tables.write(&[self.listing()], Durability::Synced)?;
+        }
         let file_bytes = self.writer.ingest()?;
         engine.catalog.lock().get_mut(self.id).file_bytes = file_bytes;
 

@@ -106,8 +106,10 @@ fn check_room(engine: &Engine, log: &SealedLog, run: Run) -> Result<(), StorageE
         .shared_segment_bytes()
         .min(config.disk_reserve_bytes / 2);
     let payloads = run::bytes_through(engine, log, run.last).min(run::bytes_max(engine, run));
-    run::check_room(
-        engine,
-        for_rewriting + payloads + run.entry_count() * FRAMING_BYTES,
-    )
+    let bytes = payloads + run.entry_count() * FRAMING_BYTES;
+    match run::check_room(engine, for_rewriting + bytes) {
+        // Then sealing frees more space than it uses.
+        Err(_) if engine.journal.is_mostly_dead() => run::check_room(engine, bytes),
+        checked => checked,
+    }
 }

@@ -52,6 +52,8 @@ struct State {
     unsynced: Vec<Vec<Change>>,
     operations: u64,
     faults: Vec<Fault>,
+    /// How many operations succeed after the next rewrite has begun.
+    stop_in_rewrite: Option<u64>,
     is_stopped: bool,
     is_full: bool,
     unreadable: Option<RaftGroupId>,
@@ -80,6 +82,19 @@ impl MemoryTables {
         self.state.lock().faults.push(fault);
     }
 
+    /// Stops the machine after this many operations, counted from the next time that a sealed entry is copied. A crash before that
+    /// time does not cancel it.
+    pub fn stop_in_next_rewrite(&self, operations: u64) {
+        self.state.lock().stop_in_rewrite = Some(operations);
+    }
+
+    /// Cancels the faults that have not happened yet.
+    pub fn cancel_faults(&self) {
+        let mut state = self.state.lock();
+        state.stop_in_rewrite = None;
+        state.faults.clear();
+    }
+
     /// How many changes were counted, the next one's number.
     pub fn operations(&self) -> u64 {
         self.state.lock().operations
@@ -100,15 +115,26 @@ impl MemoryTables {
         lost.is_some()
     }
 
-    /// Deletes one of the existing segments, selected by `number` modulo their count. Returns `None` if there are
-    /// none.
-    pub fn lose_some_segment(&self, number: usize) -> Option<RaftGroupId> {
+    /// Deletes one of the existing segments, selected by `number` modulo their count. Returns the groups in it, or
+    /// `None` if there is no segment.
+    pub fn lose_some_segment(&self, number: usize) -> Option<BTreeSet<RaftGroupId>> {
         let mut state = self.state.lock();
-        let count = state.segments.len();
-        let nth = number.checked_rem(count)?;
-        let key = state.segments.keys().nth(nth).copied()?;
-        state.segments.remove(&key);
-        Some(key.group)
+        let nth = number.checked_rem(state.segments.len() + state.shared.len())?;
+        let lost = if let Some(nth) = nth.checked_sub(state.segments.len()) {
+            let id = *state.shared.keys().nth(nth)?;
+            state.shared.remove(&id)?
+        } else {
+            let first = *state.segments.keys().nth(nth)?;
+            state.segments.remove(&first)?
+        };
+        Some(lost.values.keys().map(|key| key.group).collect())
+    }
+
+    /// The entries of all segments and leftovers, including the deleted ones that are still stored.
+    pub fn sealed_entries(&self) -> Vec<(RaftGroupId, LogIndex)> {
+        let state = self.state.lock();
+        let keys = state.files().flat_map(BTreeMap::keys);
+        keys.map(|key| (key.group, key.index)).collect()
     }
 
     /// Whether an injected fault has stopped the machine.
@@ -293,6 +319,23 @@ impl Rows {
 }
 
 impl State {
+    fn files(&self) -> impl Iterator<Item = &BTreeMap<EntryKey, Vec<u8>>> {
+        let segments = self.segments.values().chain(self.shared.values());
+        segments
+            .map(|segment| &segment.values)
+            .chain([&self.durable.leftovers])
+    }
+
+    fn on_entry_written(&mut self, key: EntryKey) {
+        if let Some(operations) = self.stop_in_rewrite
+            && self.files().any(|file| file.contains_key(&key))
+        {
+            self.stop_in_rewrite = None;
+            let at = self.operations + operations;
+            self.faults.push(Fault::StopBefore(at));
+        }
+    }
+
     /// Flushed deletions are durable; replaying them later must not touch what came after.
     fn flush_leftovers(&mut self) {
         self.durable.leftovers = self.visible.leftovers.clone();
@@ -377,6 +420,9 @@ impl Tables for MemoryTables {
     }
 
     fn write_leftovers(&self, entries: &[(EntryKey, Vec<u8>)]) -> Result<(), TablesError> {
+        if let Some((key, _)) = entries.first() {
+            self.state.lock().on_entry_written(*key);
+        }
         self.operate(|state| state.visible.leftovers.extend(entries.iter().cloned()))
     }
 
@@ -530,6 +576,7 @@ impl<Insert: FnOnce(&mut State, Segment)> SegmentWriter for MemorySegment<'_, In
     fn put(&mut self, key: EntryKey, value: &[u8]) -> Result<(), TablesError> {
         let previous = self.segment.values.keys().next_back();
         assert!(previous < Some(&key), "the keys of a segment increase");
+        self.tables.state.lock().on_entry_written(key);
         self.segment.last = key.index;
         self.segment.bytes += value.len() as u64;
         self.segment.values.insert(key, value.to_vec());

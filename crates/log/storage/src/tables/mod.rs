@@ -136,6 +136,16 @@ pub(crate) trait Tables: Send + Sync {
     /// The size of the files with leftovers, including deleted ones whose space is not freed.
     fn leftover_file_bytes(&self) -> Result<u64, TablesError>;
 
+    /// The part of that size which a compaction reads: the keys, and the smallest values.
+    fn leftover_key_bytes(&self) -> Result<u64, TablesError> {
+        Ok(0)
+    }
+
+    /// Deletes the damaged segments that a start has set aside.
+    fn drop_damaged_files(&self) -> Result<(), TablesError> {
+        Ok(())
+    }
+
     /// The numbers of the files with leftovers, oldest first.
     fn leftover_files(&self) -> Result<Vec<u64>, TablesError>;
 
@@ -199,6 +209,8 @@ pub(crate) enum TablesError {
     NoSpace(#[source] Cause),
     #[error("stored data is damaged")]
     Corrupt(#[source] Cause),
+    #[error("a column family was not created completely, and cannot be used until the next start")]
+    UnusableFamily(#[source] Cause),
     #[error("the tables are closed")]
     Closed,
     #[error("reading or writing the tables failed")]

@@ -118,6 +118,13 @@ impl Opened {
             .expect("all families were opened together")
     }
 
+    fn leftovers_property(&self, name: &str) -> Result<u64, TablesError> {
+        let value = self
+            .db
+            .property_int_value_cf(&self.family(Family::Leftovers), name);
+        Ok(value.map_err(failure)?.unwrap_or(0))
+    }
+
     fn entry_family(&self, family: EntryFamily) -> Result<Arc<BoundColumnFamily<'_>>, TablesError> {
         match family {
             EntryFamily::Segments => Ok(self.family(Family::Segments)),
@@ -240,7 +247,16 @@ impl Tables for RocksTables {
         let options = &self.segment_options;
         let family = id.family_name();
         if opened.db.cf_handle(&family).is_none() {
-            opened.db.create_cf(family, options).map_err(failure)?;
+            opened
+                .db
+                .create_cf(family, options)
+                .map_err(|error| match error.kind() {
+                    // It exists, but the attempt that created it has failed afterwards, and returned no handle.
+                    rocksdb::ErrorKind::InvalidArgument => {
+                        TablesError::UnusableFamily(Arc::new(error))
+                    }
+                    _ => failure(error),
+                })?;
         }
         let path = self.sealing_dir.join(format!("{}.sst", id.number()));
         let segment = RocksSegment::create(opened, options, path, EntryFamily::Shared(id))?;
@@ -282,23 +298,47 @@ impl Tables for RocksTables {
     }
 
     fn compact_leftovers(&self) -> Result<(), TablesError> {
+        self.flush_leftovers()?;
         let opened = self.opened()?;
-        let leftovers = &opened.family(Family::Leftovers);
-        opened
-            .db
-            .compact_range_cf(leftovers, None::<&[u8]>, None::<&[u8]>);
+        // The binding discards the result of a compaction.
+        let error_count = || {
+            opened
+                .db
+                .property_int_value("rocksdb.background-errors")
+                .map_err(failure)
+        };
+        let before = error_count()?;
+        opened.db.compact_range_cf(
+            &opened.family(Family::Leftovers),
+            None::<&[u8]>,
+            None::<&[u8]>,
+        );
+        if error_count()? > before {
+            let error = io::Error::other("a compaction has failed; see tables/LOG");
+            return Err(TablesError::Failed(Arc::new(error)));
+        }
         Ok(())
     }
 
     fn leftover_file_bytes(&self) -> Result<u64, TablesError> {
-        let opened = self.opened()?;
-        let leftovers = &opened.family(Family::Leftovers);
-        let mut bytes = 0;
-        for property in ["rocksdb.live-sst-files-size", "rocksdb.live-blob-file-size"] {
-            let value = opened.db.property_int_value_cf(leftovers, property);
-            bytes += value.map_err(failure)?.unwrap_or(0);
+        let blob_bytes = self
+            .opened()?
+            .leftovers_property("rocksdb.live-blob-file-size")?;
+        Ok(blob_bytes + self.leftover_key_bytes()?)
+    }
+
+    fn leftover_key_bytes(&self) -> Result<u64, TablesError> {
+        self.opened()?
+            .leftovers_property("rocksdb.live-sst-files-size")
+    }
+
+    fn drop_damaged_files(&self) -> Result<(), TablesError> {
+        match fs::remove_dir_all(rocks_damage::damaged_directory(&self.opened()?.db)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(TablesError::Failed(Arc::new(error)))
+            }
+            _ => Ok(()),
         }
-        Ok(bytes)
     }
 
     fn leftover_files(&self) -> Result<Vec<u64>, TablesError> {

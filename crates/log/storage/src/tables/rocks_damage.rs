@@ -85,9 +85,26 @@ fn give_up(db: &DB, name: &str, reason: &rocksdb::Error) -> Result<bool, rocksdb
         return Ok(false);
     };
     tracing::error!(file = name, %reason, "removed a damaged segment; its replicas must be rebuilt");
+    set_aside(db, name);
     // The keys of this segment overlap with no other segment.
     db.delete_file_in_range_cf(&segments, first, last)?;
     Ok(true)
+}
+
+/// Most entries in the file may be intact, and there may be no other replica of them.
+fn set_aside(db: &DB, name: &str) {
+    let directory = damaged_directory(db);
+    let path = directory.join(name);
+    match fs::create_dir_all(directory).and_then(|()| fs::hard_link(db.path().join(name), &path)) {
+        Ok(()) => {
+            tracing::info!(path = %path.display(), "the damaged segment is kept until its replicas are rebuilt")
+        }
+        Err(error) => tracing::warn!(file = name, %error, "cannot keep the damaged segment"),
+    }
+}
+
+pub(super) fn damaged_directory(db: &DB) -> PathBuf {
+    db.path().with_file_name("damaged")
 }
 
 /// Whether the file has changed or is missing. Other errors may be temporary: too many open files, a failing disk.

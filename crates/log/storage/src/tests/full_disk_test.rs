@@ -100,3 +100,22 @@ fn space_for_a_start_outlasts_that_of_the_running_store() {
     assert!(!exists("ballast"));
     assert!(exists("ballast-for-start"));
 }
+
+#[test]
+fn few_live_entries_do_not_keep_a_dead_journal_on_a_full_disk() {
+    let mut rig = with_ballast().with_shared_segments();
+    rig.config.journal_bytes_max = 8 << 20;
+    rig.config.journal_bytes_kept = 8 << 20;
+    rig.reopen();
+    for index in 1..9 {
+        rig.append(7, index..index + 1, 40_000);
+        rig.append(8, index..index + 1, 5_000);
+    }
+    rig.seal(8, &[]);
+    rig.remove([7]);
+    assert!(rig.storage().usage().journal_bytes > 400_000);
+    rig.leave_free((1 << 20) + 60_000);
+    rig.run_for(3);
+    assert!(rig.storage().usage().journal_bytes < 140_000);
+    rig.assert_holds(8, &entries(8, 1..9, 5_000));
+}

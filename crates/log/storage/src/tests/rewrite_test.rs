@@ -212,3 +212,15 @@ fn reset_during_a_rewrite_is_whole_or_undone() {
         }
     }
 }
+
+#[test]
+fn space_returns_after_a_purge_inside_a_run() {
+    let rig = rig();
+    rig.append(7, 1..31, 1_000);
+    rig.seal(7, &[30]);
+    rig.durably(|done| rig.group(7).purge_to(log_id(1, 27), done));
+    assert!(rig.storage().usage().segment_dead_bytes > 27_000);
+    rig.run_for(40);
+    assert!(rig.storage().usage().segment_bytes < 3_500);
+    rig.assert_holds(7, &entries(7, 28..31, 1_000));
+}
