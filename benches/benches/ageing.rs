@@ -8,7 +8,7 @@
 
 use std::fs;
 use std::io::{Write, stdout};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
@@ -26,9 +26,13 @@ const ENTRIES_PER_SYNC: u64 = 50;
 const TURNS: u64 = 10;
 const GIGABYTES_PER_TURN: u64 = 5;
 const READS_PER_TURN: u64 = 3_000;
+/// So few that they rarely meet in a file of the young store.
+const COLD_READS_PER_TURN: u64 = 40;
+const COLD_TURNS: u64 = 100;
 const ENTRIES_PER_READ: u64 = 8;
 
 struct Store {
+    tables: PathBuf,
     storage: Storage,
     logs: Vec<GroupLog>,
     entry_count: u64,
@@ -64,10 +68,7 @@ fn main() -> Result<()> {
     let mut young = Store::create(directories[1].path(), layout, partitions)?;
     young.write(2 * GIGABYTES_PER_TURN);
     let mut stores = [aged, young];
-    compare("storing", &mut stores, |store, _| {
-        store.write(GIGABYTES_PER_TURN)
-    })?;
-    compare("reading", &mut stores, |store, turn| store.read(turn))?;
+    compare_costs(&mut stores)?;
     for (store, directory) in stores.iter().zip(&directories) {
         store.storage.close();
         let status = Command::new(std::env::current_exe()?)
@@ -79,10 +80,43 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn compare(name: &str, stores: &mut [Store; 2], work: impl Fn(&mut Store, u64)) -> Result<()> {
+fn compare_costs(stores: &mut [Store; 2]) -> Result<()> {
+    let nothing = |_: &mut Store, _| {};
+    let read = |store: &mut Store, turn| store.read(turn, READS_PER_TURN);
+    compare("storing", stores, TURNS, nothing, |store, _| {
+        store.write(GIGABYTES_PER_TURN)
+    })?;
+    // The young store is soon in the page cache, and the aged one is not.
+    compare("reading", stores, TURNS, nothing, read)?;
+    compare(
+        "reading, both from the page cache",
+        stores,
+        TURNS,
+        read,
+        read,
+    )?;
+    let evict = |store: &mut Store, _| store.evict().expect("the files can be opened");
+    let read_few = |store: &mut Store, turn| store.read(turn, COLD_READS_PER_TURN);
+    compare(
+        "reading, both from the disk",
+        stores,
+        COLD_TURNS,
+        evict,
+        read_few,
+    )
+}
+
+fn compare(
+    name: &str,
+    stores: &mut [Store; 2],
+    turns: u64,
+    prepare: impl Fn(&mut Store, u64),
+    work: impl Fn(&mut Store, u64),
+) -> Result<()> {
     let mut totals = [0, 0];
-    for turn in 0..TURNS {
+    for turn in 0..turns {
         for (store, total) in stores.iter_mut().zip(&mut totals) {
+            prepare(store, turn);
             let before = processor_ms()?;
             work(store, turn);
             *total += processor_ms()? - before;
@@ -153,6 +187,7 @@ impl Store {
         }
         let logs = (1..=partitions).map(|id| Ok(storage.group(RaftGroupId::new(id))?));
         Ok(Self {
+            tables: directory.join("tables"),
             logs: logs.collect::<Result<_>>()?,
             storage,
             entry_count: 0,
@@ -183,11 +218,19 @@ impl Store {
         }
     }
 
+    fn evict(&self) -> Result<()> {
+        for entry in fs::read_dir(&self.tables)? {
+            let file = fs::File::open(entry?.path())?;
+            rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?;
+        }
+        Ok(())
+    }
+
     /// Reads at positions all over the store.
-    fn read(&self, turn: u64) {
+    fn read(&self, turn: u64, count: u64) {
         let partitions = self.logs.len() as u64;
         let positions = self.entry_count / partitions - ENTRIES_PER_READ;
-        for number in turn * READS_PER_TURN..(turn + 1) * READS_PER_TURN {
+        for number in turn * count..(turn + 1) * count {
             let first = 1 + (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % positions;
             let range = LogIndex::new(first)..LogIndex::new(first + ENTRIES_PER_READ);
             let entries = self.logs[(number % partitions) as usize].read_at_least(range, 64 << 10);
