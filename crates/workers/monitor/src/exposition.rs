@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_client::admin::{ClusterSurvey, ConnectorPhase, SubscriptionPhase, integration_of};
-use prometheus::{GaugeVec, IntCounter, Opts, Registry, TextEncoder};
+use prometheus::core::Collector;
+use prometheus::proto::{Gauge, LabelPair, Metric, MetricFamily, MetricType};
+use prometheus::{IntCounter, TextEncoder};
 
 use crate::lags::most_relevant;
 
@@ -14,12 +16,13 @@ pub(crate) const SERIES_MAX: usize = 2_000;
 
 const VALID: &str = "invariant: the names and labels in this file are valid and unique";
 
+/// A registry would validate, hash and copy the names again for each of thousands of series.
 #[derive(Default)]
-struct Exposition(Registry);
+struct Exposition(Vec<MetricFamily>);
 
 /// Whether this node has the metrics of the cluster, and how old they are.
 pub(crate) fn of_monitor(age: Option<Duration>, leader_changes: u64) -> String {
-    let text = Exposition::default();
+    let mut text = Exposition::default();
     text.single(
         "cluster_survey_age_seconds",
         "Age of the metrics of the cluster, on the one node that has them",
@@ -28,19 +31,19 @@ pub(crate) fn of_monitor(age: Option<Duration>, leader_changes: u64) -> String {
     let help = "Partitions whose leader or leader epoch differed between two surveys of this node";
     let changes = IntCounter::new("flotilla_cluster_leader_changes_total", help).expect(VALID);
     changes.inc_by(leader_changes);
-    text.0.register(Box::new(changes)).expect(VALID);
+    text.0.extend(Collector::collect(&changes));
     text.finish()
 }
 
 pub(crate) fn of_cluster(survey: &ClusterSurvey) -> String {
-    let text = Exposition::default();
-    add_partitions(&text, survey);
-    add_replication(&text, survey);
-    add_risks(&text, survey);
-    add_topics(&text, survey);
-    add_lags(&text, survey);
-    add_work(&text, survey);
-    add_integrations(&text, survey);
+    let mut text = Exposition::default();
+    add_partitions(&mut text, survey);
+    add_replication(&mut text, survey);
+    add_risks(&mut text, survey);
+    add_topics(&mut text, survey);
+    add_lags(&mut text, survey);
+    add_work(&mut text, survey);
+    add_integrations(&mut text, survey);
     let pairs = survey.lags.as_ref().map_or(0, Vec::len) + survey.omitted_lags as usize;
     let omitted = [("topics", survey.topics.len()), ("groups", pairs)];
     let omitted = omitted.map(|(part, count)| ([part], number(count.saturating_sub(SERIES_MAX))));
@@ -66,7 +69,7 @@ pub(crate) fn of_cluster(survey: &ClusterSurvey) -> String {
 }
 
 fn add_partitions(
-    text: &Exposition,
+    text: &mut Exposition,
     ClusterSurvey {
         cluster,
         replication,
@@ -109,7 +112,7 @@ fn add_partitions(
     );
 }
 
-fn add_risks(text: &Exposition, survey: &ClusterSurvey) {
+fn add_risks(text: &mut Exposition, survey: &ClusterSurvey) {
     let Ok(Some(risks)) = &survey.placement else {
         return;
     };
@@ -132,7 +135,7 @@ fn add_risks(text: &Exposition, survey: &ClusterSurvey) {
     );
 }
 
-fn add_replication(text: &Exposition, ClusterSurvey { replication, .. }: &ClusterSurvey) {
+fn add_replication(text: &mut Exposition, ClusterSurvey { replication, .. }: &ClusterSurvey) {
     let unhealthy = replication
         .internal_groups()
         .filter(|group| !group.is_healthy());
@@ -169,7 +172,7 @@ fn add_replication(text: &Exposition, ClusterSurvey { replication, .. }: &Cluste
     );
 }
 
-fn add_topics(text: &Exposition, survey: &ClusterSurvey) {
+fn add_topics(text: &mut Exposition, survey: &ClusterSurvey) {
     let mut topics: Vec<_> = survey.topics.iter().collect();
     topics.sort_by_key(|(_, topic)| Reverse(topic.stored_bytes));
     let topics = || {
@@ -224,7 +227,7 @@ fn add_topics(text: &Exposition, survey: &ClusterSurvey) {
     );
 }
 
-fn add_lags(text: &Exposition, survey: &ClusterSurvey) {
+fn add_lags(text: &mut Exposition, survey: &ClusterSurvey) {
     let lags = most_relevant(survey.lags.iter().flatten(), survey.taken_at, SERIES_MAX);
     let pairs = || {
         lags.iter().map(|lag| {
@@ -271,7 +274,7 @@ fn add_lags(text: &Exposition, survey: &ClusterSurvey) {
     );
 }
 
-fn add_work(text: &Exposition, survey: &ClusterSurvey) {
+fn add_work(text: &mut Exposition, survey: &ClusterSurvey) {
     let subscriptions = survey.subscriptions.iter().flatten();
     let phases = subscriptions.map(|one| {
         (
@@ -332,7 +335,7 @@ fn add_work(text: &Exposition, survey: &ClusterSurvey) {
 }
 
 /// The metrics of a subscription do not name its topic, so they cannot be selected by integration.
-fn add_integrations(text: &Exposition, survey: &ClusterSurvey) {
+fn add_integrations(text: &mut Exposition, survey: &ClusterSurvey) {
     let subscriptions = || {
         let all = survey.subscriptions.iter().flatten();
         let of_integrations = all.filter_map(|one| {
@@ -369,31 +372,56 @@ fn add_integrations(text: &Exposition, survey: &ClusterSurvey) {
 
 impl Exposition {
     fn gauges<'a, const N: usize>(
-        &self,
+        &mut self,
         name: &str,
         help: &str,
         labels: [&str; N],
         series: impl IntoIterator<Item = ([&'a str; N], Option<f64>)>,
     ) {
-        let gauges =
-            GaugeVec::new(Opts::new(name, help).namespace("flotilla"), &labels).expect(VALID);
-        for (values, value) in series {
-            if let Some(value) = value {
-                gauges.with_label_values(&values).set(value);
-            }
+        let known = series
+            .into_iter()
+            .filter_map(|(values, value)| Some((values, value?)));
+        // Of several series with the same labels, one is kept.
+        let known: BTreeMap<_, _> = known.collect();
+        if known.is_empty() {
+            return;
         }
-        self.0.register(Box::new(gauges)).expect(VALID);
+        let metrics = known
+            .into_iter()
+            .map(|(values, value)| gauge(&labels, &values, value));
+        let mut family = MetricFamily::default();
+        family.set_name(format!("flotilla_{name}"));
+        family.set_help(help.to_owned());
+        family.set_field_type(MetricType::GAUGE);
+        family.set_metric(metrics.collect());
+        self.0.push(family);
     }
 
-    fn single(&self, name: &str, help: &str, value: Option<f64>) {
+    fn single(&mut self, name: &str, help: &str, value: Option<f64>) {
         self.gauges(name, help, [], [([], value)]);
     }
 
     fn finish(self) -> String {
         TextEncoder::new()
-            .encode_to_string(&self.0.gather())
-            .expect("invariant: gathered metrics have a name and a series")
+            .encode_to_string(&self.0)
+            .expect("invariant: all metrics have a name and a series")
     }
+}
+
+fn gauge(labels: &[&str], values: &[&str], value: f64) -> Metric {
+    let mut pairs = Vec::with_capacity(labels.len());
+    for (label, value) in labels.iter().zip(values) {
+        let mut pair = LabelPair::default();
+        pair.set_name((*label).to_owned());
+        pair.set_value((*value).to_owned());
+        pairs.push(pair);
+    }
+    pairs.sort_by(|first, second| first.name().cmp(second.name()));
+    let mut gauge = Gauge::default();
+    gauge.set_value(value);
+    let mut metric = Metric::from_label(pairs);
+    metric.set_gauge(gauge);
+    metric
 }
 
 pub(crate) fn number(count: usize) -> Option<f64> {
