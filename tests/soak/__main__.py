@@ -24,6 +24,8 @@ from .year import Year
 EXPIRED_MONTH = 6
 SETTINGS = {
     "broker.group_expiry_policy": "unconditional",
+    # A jump of the clocks does not count towards the age of a group, even if it is confirmed.
+    "broker.group_expiry_ms": 60_000,
     # Files, caches and logs are small, so that they are full before the first month that counts.
     "node.memory_bytes_max": "256MiB",
     "storage.journal_file_bytes": "1MiB",

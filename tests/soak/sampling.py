@@ -1,34 +1,37 @@
 """Measures the nodes while no client works."""
 
 import contextlib
+import statistics
 import time
 from http import HTTPStatus
 
 from tests.deployment import Deployment, DeploymentError, Node, footprint
 
 from .client import retry
-from .step import Step
-from .verdict import Figure, Sample
+from .step import MONTHS, Step
+from .verdict import BASE_MONTH, Figure, Sample
 
 KIB = 1 << 10
 MIB = 1 << 20
 # The interval of the nodes' periodic work, so that each slice has the same.
 SLICE_SECONDS = 5
-# The cheapest one counts, because a node may still clean up after the step.
 SLICES = 2
+# The months that are compared get more time, because a single slice varies by more than the allowed growth.
+COMPARED_SLICES = 5
 SAMPLE_SECONDS = SLICES * SLICE_SECONDS
 
 
 def take_sample(deployment: Deployment, empty_node: Node, step: Step) -> Sample:
     nodes = deployment.nodes
-    slices = [_relative_cpu(nodes, empty_node) for _ in range(SLICES)]
+    slice_count = COMPARED_SLICES if step.month in (BASE_MONTH, MONTHS) else SLICES
+    slices = [_relative_cpu(nodes, empty_node) for _ in range(slice_count)]
     sizes = [_file_sizes(node) for node in nodes]
     values: dict[Figure, list[float]] = {
         Figure.MEMORY: [footprint.memory_bytes(node) / MIB for node in nodes],
         Figure.DISK: [sum(of_node) / MIB for of_node in sizes],
         Figure.FILES: [len(of_node) for of_node in sizes],
         Figure.SOCKETS: [_count_sockets(node) for node in nodes],
-        Figure.IDLE_CPU: [min(of_node) for of_node in zip(*slices, strict=True)],
+        Figure.IDLE_CPU: [statistics.median_low(of_node) for of_node in zip(*slices, strict=True)],
         Figure.METRICS: [len(scrape(deployment, node)) / KIB for node in nodes],
     }
     return Sample(step.month, step.day, values)

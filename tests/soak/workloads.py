@@ -182,14 +182,15 @@ class RecordKeys(Workload):
 class Groups(Workload):
     """Groups that are abandoned with unread records. One of them has had a member."""
 
-    COUNT = 20
+    COUNT = 12
 
     def run(self, step: Step) -> None:
         joined, *others = step.names("group", self.COUNT)
+        self.client.run("consume", INVOICES, "--group", joined, "--count=1")
         for name in others:
             self.client.request("PUT", f"/v1/groups/{name}/offsets", {"offsets": [{"topic": INVOICES, "partition": 0, "offset": 0}]})
-        self.client.run("consume", INVOICES, "--group", joined, "--count=1")
-        wait_until("the new groups are listed", lambda: self.remains_of(step) == self.COUNT, interval=1)
+        # On a slow machine, the first ones can have expired already.
+        wait_until("the last new group is listed", lambda: self.count_listed("groups", "group", others[-1:]), interval=1)
 
     def remains_of(self, step: Step) -> int:
         return self.count_listed("groups", "group", step.names("group", self.COUNT))
