@@ -34,18 +34,28 @@ def wait_for(moment: float) -> None:
 
 def measure_writes(deployment: Deployment, seconds: int) -> None:
     create_topic(deployment, deduplication_window_ms=DAY_MS)
+    count = seconds * QUIET_RECORDS_PER_SECOND
+    write_slowly(deployment, 0, count)
     # Releases up to 0.3.0 accept no more than 500,000 ids.
-    filled = (REMEMBERED_IDS - seconds * QUIET_RECORDS_PER_SECOND) // REQUEST_RECORDS * REQUEST_RECORDS
-    for first in range(0, filled, REQUEST_RECORDS):
-        publish(deployment, first, REQUEST_RECORDS)
+    filled = REMEMBERED_IDS - count
+    for first in range(count, filled, REQUEST_RECORDS):
+        publish(deployment, first, min(REQUEST_RECORDS, filled - first))
+    write_slowly(deployment, filled, count)
+
+
+def write_slowly(deployment: Deployment, first: int, count: int) -> None:
+    node = deployment.nodes[0]
     time.sleep(SETTLING_SECONDS)
-    before = deployment.nodes[0].usage()
+    passed_before = footprint.write_call_bytes(node)
+    before = node.usage()
     started = time.monotonic()
-    for nth in range(seconds * QUIET_RECORDS_PER_SECOND):
-        publish(deployment, filled + nth, 1)
+    for nth in range(count):
+        publish(deployment, first + nth, 1)
         wait_for(started + (nth + 1) / QUIET_RECORDS_PER_SECOND)
-    rate = (deployment.nodes[0].usage() - before).bytes_written / (time.monotonic() - started)
-    print(f"{QUIET_RECORDS_PER_SECOND} records a second with {filled:,} ids: {rate / MB:.3f} MB/s of disk writes", flush=True)
+    elapsed = time.monotonic() - started
+    passed = (footprint.write_call_bytes(node) - passed_before) / elapsed / MB
+    dirtied = (node.usage() - before).bytes_written / elapsed / MB
+    print(f"{count / elapsed:.1f} records a second with {first:,} ids: {passed:.3f} MB/s in write calls, {dirtied:.3f} MB/s of dirtied pages", flush=True)
 
 
 def measure_rate(deployment: Deployment, ids_per_second: int, seconds: int) -> None:

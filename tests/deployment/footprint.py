@@ -46,6 +46,12 @@ def cpu_seconds(node: Node) -> float:
     return time.clock_gettime(clock.value)
 
 
+def write_call_bytes(node: Node) -> int:
+    """The bytes that the process has passed to write calls."""
+    counters = dict(line.split(": ") for line in Path(f"/proc/{_pid(node)}/io").read_text().splitlines())
+    return int(counters["wchar"])
+
+
 def _pid(node: Node) -> int:
     if not node.process or not node.process.is_running():
         raise DeploymentError(f"node {node.number} is not running")
