@@ -9,9 +9,9 @@ use std::sync::Arc;
 use flotilla_types::{LogIndex, RaftGroupId};
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use rocksdb::{
-    BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBRecoveryMode, Direction,
-    IngestExternalFileOptions, IteratorMode, LiveFile, Options, ReadOptions, WriteBatch,
-    WriteOptions,
+    BottommostLevelCompaction, BoundColumnFamily, Cache, ColumnFamilyDescriptor, CompactOptions,
+    DBRecoveryMode, Direction, IngestExternalFileOptions, IteratorMode, LiveFile, Options,
+    ReadOptions, WriteBatch, WriteOptions,
 };
 
 use crate::config::StorageConfig;
@@ -308,10 +308,14 @@ impl Tables for RocksTables {
                 .map_err(failure)
         };
         let before = error_count()?;
-        opened.db.compact_range_cf(
+        // Otherwise a file that has only deletions would be moved to the last level, and stay there.
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        opened.db.compact_range_cf_opt(
             &opened.family(Family::Leftovers),
             None::<&[u8]>,
             None::<&[u8]>,
+            &options,
         );
         if error_count()? > before {
             let error = io::Error::other("a compaction has failed; see tables/LOG");

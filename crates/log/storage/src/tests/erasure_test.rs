@@ -82,3 +82,15 @@ fn purged_part_of_a_segment_is_erased_after_an_upgrade() {
     rig.reopen();
     rig.assert_holds(7, &entries(7, 6..41, BYTES));
 }
+
+#[test]
+fn removed_groups_leave_no_files_behind() {
+    let rig = Rig::new(World::real()).with_shared_segments();
+    for group in 1..6 {
+        rig.append(group, 1..3, BYTES);
+        rig.remove([group]);
+        rig.pass(rig.config.erase_within / 2);
+        rig.run_for(3);
+    }
+    assert_eq!(rig.storage().dead_space().dead_bytes, 0);
+}
