@@ -7,6 +7,8 @@ YEAR_DAYS = 365
 # Not a divisor of a minute. Nodes look for idle groups once a minute, and would otherwise always find an unconfirmed jump, or never.
 STEP_SECONDS = 37.5
 MONTH_STEPS_MIN = 2
+# Each step of these has a kill. The first error of each kind adds series to the metrics, which is no slope.
+WARM_UP_MONTHS = 2
 
 
 @dataclass(frozen=True)
@@ -26,11 +28,12 @@ class Step:
 
 
 def plan_steps(seconds: float) -> list[Step]:
-    """All months are alike."""
+    """All months after the warm-up are alike."""
     per_month = max(MONTH_STEPS_MIN, round(seconds / MONTHS / STEP_SECONDS))
     steps = []
     for index in range(MONTHS * per_month):
         month, position = divmod(index, per_month)
         day = (index + 1) * YEAR_DAYS / MONTHS / per_month
-        steps.append(Step(index + 1, month + 1, day, has_kill=position % 2 == 0, ends_month=position == per_month - 1))
+        has_kill = position % 2 == 0 or month < WARM_UP_MONTHS
+        steps.append(Step(index + 1, month + 1, day, has_kill, ends_month=position == per_month - 1))
     return steps
