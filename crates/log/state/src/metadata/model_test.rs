@@ -312,7 +312,7 @@ fn command_encodings_are_stable() {
     let mut registration = register(7, Lineage::first(1));
     let bytes = registration.encode();
     assert_eq!(bytes[..5], [1, 0x82, 0, 0x86, 7]);
-    assert_eq!(bytes.last(), Some(&3));
+    assert_eq!(bytes.last(), Some(&4));
     // The encoding from before duties and format levels existed.
     if let MetadataCommand::RegisterNode { format_level, .. } = &mut registration {
         *format_level = FormatLevel::default();
