@@ -212,7 +212,7 @@ async fn refused_record_does_not_affect_the_others() {
 #[tokio::test(flavor = "multi_thread")]
 async fn ids_beyond_the_memory_budget_are_refused_and_reported() {
     let settings = vec![
-        ("broker.deduplication_memory_bytes", "1MiB".to_owned()),
+        ("broker.deduplication_memory_bytes", "1048576".to_owned()),
         ("broker.retention_check_ms", "100".to_owned()),
     ];
     let cluster = Cluster::start_with(ClusterOptions {

@@ -21,7 +21,8 @@ async fn append_ids(partition: &Partition, count: u32) {
         let id = MessageId::of(&position.to_string()).unwrap();
         records.push(IdentifiedRecord { position, id });
     }
-    let batch = builder.build(None).unwrap();
+    // The sequences of `batch` are its offsets, so these records must continue them.
+    let batch = builder.build(batch(1).producer()).unwrap();
     let submitted = partition
         .submit_identified(&batch, LIMITS.message_id_ms, &records, now())
         .await;

@@ -76,11 +76,13 @@ impl IdPage {
         self.entries[self.start..].partition_point(|entry| is_before(self.record_of(entry)))
     }
 
+    /// The newest record with this ID. Replicas may differ in the older ones.
     pub(super) fn find(&self, id: MessageId, hash: u64) -> Option<Remembered> {
         let slots = self.slots.as_slice();
         let mask = slots.len() - 1;
         let tag = tag_of(hash);
         let mut at = hash as usize & mask;
+        let mut newest = None;
         while slots[at].tag != 0 {
             let position = slots[at].position as usize;
             if slots[at].tag == tag
@@ -88,11 +90,11 @@ impl IdPage {
                 && let Some(entry) = self.entries.get(position)
                 && entry.id == id
             {
-                return Some(self.record_of(entry));
+                newest = newest.max(Some(position));
             }
             at = (at + 1) & mask;
         }
-        None
+        newest.map(|position| self.record_of(&self.entries[position]))
     }
 
     /// Returns false if the ID needs a new page.

@@ -87,7 +87,7 @@ fn a_node_needs_no_settings_at_all() {
     let storage = Case::large().config().storage;
     assert_eq!(storage, StorageConfig::for_directory("./data"));
     assert_eq!(
-        format!("{:?}", config.raft),
+        format!("{:?}", Case::large().config().raft),
         format!("{:?}", RaftConfig::default())
     );
     assert_eq!(config.listen.client.to_string(), "127.0.0.1:7400");
