@@ -275,7 +275,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Deleted records still occupy much space on node {{ $labels.instance }}'
-          description: 'They share files with live records. Run `flotilla doctor`.'
+          description: 'Their files are not rewritten fast enough. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#disk-space'
+      - alert: FlotillaErasureOverdue
+        expr: flotilla_node_conditions{kind="erasure-overdue"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Deleted records stay too long in the files of node {{ $labels.instance }}'
+          description: 'Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#disk-space'
       - alert: FlotillaDataUnreadable
         expr: flotilla_node_conditions{kind="data-unreadable"} > 0
@@ -285,6 +293,14 @@ groups:
           summary: 'Node {{ $labels.instance }} cannot read some of its records'
           description: 'Its disk may be failing. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#slow-or-failing-disks'
+      - alert: FlotillaScrubOverdue
+        expr: flotilla_storage_scrub_overdue_seconds > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The scrub of node {{ $labels.instance }} is {{ $value | humanizeDuration }} overdue'
+          description: 'Damaged data is found later than planned. Raise `storage.scrub_bytes_per_second`. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#scrub'
       - alert: FlotillaConnectionsExhausted
         expr: flotilla_node_conditions{kind="connections-exhausted"} > 0
         labels: {severity: warning}
@@ -300,6 +316,22 @@ groups:
           summary: 'Node {{ $labels.instance }} is short of memory'
           description: 'Requests wait for memory, or the node is near its limit. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#memory'
+      - alert: FlotillaDeduplicationNearlyFull
+        expr: flotilla_node_conditions{kind="deduplication-nearly-full"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} has little room for message ids or producers'
+          description: 'Run `flotilla doctor`, which names the limit and the topic.'
+          runbook_url: 'docs/runbooks.md#deduplication'
+      - alert: FlotillaDeduplicationFull
+        expr: flotilla_node_conditions{kind="deduplication-full"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Node {{ $labels.instance }} refuses new message ids or producers'
+          description: 'Run `flotilla doctor`, which names the limit and the topic.'
+          runbook_url: 'docs/runbooks.md#deduplication'
       - alert: FlotillaQuotaNearlyUsed
         expr: max without (instance) (flotilla_quota_used{quota="stored_bytes"} / (flotilla_quota_limit > 0)) > 0.9
         for: 5m
@@ -308,6 +340,14 @@ groups:
           summary: '{{ $labels.principal }} has used {{ $value | humanizePercentage }} of its quota of stored bytes'
           description: 'At the quota, writes to its topics are refused. Delete records, or raise the quota. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#quotas'
+      - alert: FlotillaNearLimit
+        expr: max by (cluster, limit) (flotilla_limit_usage_ratio) >= 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of the limit {{ $labels.limit }}'
+          description: 'At the limit, it refuses more. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#limits'
       - alert: FlotillaQuotaUnmeasured
         expr: flotilla_node_conditions{kind="quota-unmeasured"} > 0
         for: 5m
