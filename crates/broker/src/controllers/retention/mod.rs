@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use flotilla_config::TopicConfig;
 use flotilla_raft::Partition;
-use flotilla_state::metadata::{FormatLevel, Topic};
+use flotilla_state::metadata::{FormatLevel, Restore, Topic};
 use flotilla_types::PartitionId;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -27,6 +27,8 @@ const STEPS_MAX: usize = 64;
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 /// A smaller interval is not worth a segment of its own.
 const INTERVAL_BYTES_MIN: u64 = 256 << 10;
+/// A deletion in an internal topic makes a running backup start another round, so all of them happen together, once a day.
+const INTERNAL_EXPIRY_STEP_MS: u64 = 24 * 60 * 60 * 1_000;
 /// A partition's clock may be so far ahead of the agreed time.
 const AHEAD_MS_MAX: u64 = 60_000;
 /// From this format level on all nodes read the command that sets a clock back.
@@ -135,14 +137,16 @@ async fn correct_clock(node: &Node, partition: &Partition) {
     }
 }
 
-/// Deletes exactly the records that readers no longer get.
+/// Deletes the records that readers no longer get.
 async fn delete_expired(node: &Node, topic: &Topic, partition: &Partition) {
-    // A deletion in an internal topic makes a running backup start another round, so these expire by whole intervals.
-    if !node.agreed_time.is_agreed() || !node.is_expiry_final() || topic.is_internal {
+    if !node.agreed_time.is_agreed() || !node.is_expiry_final() || Restore::is_hidden(topic) {
         return;
     }
-    let deletion =
-        partition.delete_expired(topic.config.retention_ms(), node.deletion_time().get());
+    let mut now = node.deletion_time().get();
+    if topic.is_internal {
+        now = now.minus_millis(now.as_millis().unsigned_abs() % INTERNAL_EXPIRY_STEP_MS);
+    }
+    let deletion = partition.delete_expired(topic.config.retention_ms(), now);
     if let Ok(Err(error)) = timeout(STEP_TIMEOUT, deletion).await {
         tracing::debug!(group = %partition.raft_group(), %error, "cannot delete expired records");
     }
