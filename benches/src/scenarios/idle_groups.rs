@@ -80,12 +80,14 @@ async fn add_group(admin: &Admin, topic: &TopicName, number: u64) -> Result<()> 
 
 async fn cpu_percent(node: &Node, scrapes: usize) -> Result<f64> {
     let process = Process::Other(node.process_id().context("the node has ended")?);
-    // The first scrape starts the surveys, and the node comes to rest.
+    // The first scrape starts the surveys.
     get(&node.http_address(), "/metrics").await?;
+    // The node comes to rest.
     sleep(INTERVAL).await;
     let before = process.cpu()?;
     let began = Instant::now();
     for _ in 0..scrapes {
+        // This idle time is what is measured.
         sleep(INTERVAL).await;
         let metrics = get(&node.http_address(), "/metrics").await?.text();
         ensure!(

@@ -175,6 +175,7 @@ async fn stream_continues_in_order_after_a_pause() {
     });
     let stream = futures::stream::iter(requests).then(|request| async move {
         if request.after_previous() {
+            // The pause is the input of this test. A client cannot observe the end of a pipeline.
             tokio::time::sleep(PAUSE).await;
         }
         request
