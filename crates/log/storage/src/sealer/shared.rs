@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use flotilla_types::LogIndex;
+
 use super::pacer::Pacer;
 use super::rewriter::Rewriter;
 use super::run::{self, Source};
@@ -35,7 +37,7 @@ pub(super) fn seal_large_run(
     let Some(mut run) = run::next_large_run(engine, log, bytes_min) else {
         return Ok(false);
     };
-    check_room(engine, log, run)?;
+    run = part_that_fits(engine, log, run)?;
     let class = engine.class_of(log.group, bytes_min);
     let mut segment = SegmentBuilder::begin(engine, class, Source::Journal)?;
     // Short intervals share the file. It ends with an interval, so that the next file begins with one.
@@ -70,7 +72,7 @@ pub(super) fn seal_part_of_round(
     let Some(first) = candidates.first() else {
         return Ok(false);
     };
-    check_room(engine, &first.log, first.run)?;
+    part_that_fits(engine, &first.log, first.run)?;
     let mut segment = SegmentBuilder::begin(engine, first.class, Source::Journal)?;
     'file: for Candidate { log, run, .. } in candidates
         .iter()
@@ -78,11 +80,12 @@ pub(super) fn seal_part_of_round(
     {
         let mut next = Some(*run);
         while let Some(run) = next {
-            if segment.bytes() >= engine.config.shared_segment_bytes()
-                || check_room(engine, log, run).is_err()
-            {
+            if segment.bytes() >= engine.config.shared_segment_bytes() {
                 break 'file;
             }
+            let Ok(run) = part_that_fits(engine, log, run) else {
+                break 'file;
+            };
             next = segment
                 .add(pacer, log, run)?
                 .and_then(|copied| log.run_after(copied));
@@ -97,6 +100,18 @@ fn candidate(engine: &Engine, log: Arc<SealedLog>) -> Option<Candidate> {
     let run = run::next_run(engine, &log)?;
     let class = engine.class_of(log.group, run::bytes_through(engine, &log, log.sealable()?));
     Some(Candidate { class, log, run })
+}
+
+/// On a small volume, a run can be larger than the reserve. If it waited for room, the journal would stay full on a disk that is not.
+fn part_that_fits(engine: &Engine, log: &SealedLog, mut run: Run) -> Result<Run, StorageError> {
+    while let Err(error) = check_room(engine, log, run) {
+        if run.first == run.last {
+            return Err(error);
+        }
+        run.last = LogIndex::new(run.first.get().midpoint(run.last.get()));
+        run.ends_at_boundary = false;
+    }
+    Ok(run)
 }
 
 /// Sealing leaves room to rewrite one file. Otherwise a deletion could not free the space of a full disk.

@@ -119,3 +119,18 @@ fn few_live_entries_do_not_keep_a_dead_journal_on_a_full_disk() {
     assert!(rig.storage().usage().journal_bytes < 140_000);
     rig.assert_holds(8, &entries(8, 1..9, 5_000));
 }
+
+#[test]
+fn run_that_does_not_fit_is_sealed_in_parts() {
+    let mut rig = Rig::simulated().with_shared_segments();
+    rig.config.segment_bytes_target = 1 << 20;
+    rig.reopen();
+    for index in 1..21 {
+        rig.append(7, index..index + 1, 25_000);
+    }
+    rig.leave_free((1 << 20) + 200_000);
+    rig.seal(7, &[]);
+    rig.run_for(3);
+    assert!(rig.storage().accepts_writes());
+    rig.assert_holds(7, &entries(7, 1..21, 25_000));
+}
