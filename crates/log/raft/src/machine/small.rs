@@ -120,7 +120,7 @@ impl<S: SmallState> SmallCell<S> {
         };
         let (published, _) = watch::channel(inner.state.view());
         let (applied_term, _) = watch::channel(None);
-        let (applied_index, _) = watch::channel(0);
+        let (applied_index, _) = watch::channel(inner.applied.map_or(0, |id| id.index));
         Ok(Self {
             log,
             inner: Mutex::new(inner),
