@@ -377,6 +377,25 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaSubscriptionLag"}', value: 1}]
+  - name: QueueLeasesExpire
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_queue_problem{subscription="slow",problem="leases-expire"}', values: '1x60'}
+      - {series: 'flotilla_queue_problem{subscription="one-crash",problem="leases-expire"}', values: '0x37 1 1 1 0'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaQueueLeasesExpire"}', value: 1}]
+  - name: QueueStalled
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_queue_problem{subscription="a",problem="stalled"}', values: '1x60'}
+      - {series: 'flotilla_queue_problem{subscription="b",problem="no-workers"}', values: '1x60'}
+      - {series: 'flotilla_queue_problem{subscription="c",problem="stalled"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaQueueStalled"}', value: 2}]
   - name: ConnectorFailing
     interval: 1m
     input_series:

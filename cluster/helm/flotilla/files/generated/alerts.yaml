@@ -421,6 +421,22 @@ groups:
           summary: 'Subscription {{ $labels.subscription }} is {{ $value | humanizeDuration }} behind'
           description: 'Its endpoint or its workers are slow, absent or refuse messages. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#subscriptions'
+      - alert: FlotillaQueueLeasesExpire
+        expr: max by (cluster, subscription) (flotilla_queue_problem{problem="leases-expire"}) == 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The leases of queue {{ $labels.subscription }} expire'
+          description: 'Its workers crash or are too slow, so jobs run again and can become dead letters. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#queues'
+      - alert: FlotillaQueueStalled
+        expr: max by (cluster, subscription) (flotilla_queue_problem{problem=~"stalled|no-workers"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Messages of queue {{ $labels.subscription }} reach no worker'
+          description: 'It has no workers, a leader is unreachable, or too many messages wait. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#queues'
       - alert: FlotillaConnectorFailing
         expr: >-
           max by (cluster, connector) (flotilla_connector_phase{phase=~"failing|stopped|unassigned"}) == 1
