@@ -396,7 +396,7 @@ test-soak-verdict: ## Test that `make soak` fails on slopes and lost records
 
 .PHONY: test-benchmarks
 test-benchmarks: ## Test the method of the benchmarks, and that their pages match the published readings
-	@python3 -B -m unittest --quiet benches.sustained.method_test benches.pages_test benches.comparison.job_history_test
+	@python3 -B -m unittest --quiet benches.sustained.method_test benches.pages_test benches.comparison.job_history_test benches.workers.history_test
 
 .PHONY: test-avro
 test-avro: ## Compare verdicts, texts and bytes with Java's Avro on 10,000 generated pairs of schemas (PAIRS=; needs Java and Maven)
@@ -593,8 +593,9 @@ chaos-services: ## Run chaos for 5 minutes with services that send each other me
 
 QUEUE_FAULTS := kill,kill-leader,kill-all,pause,power-cut,isolate,client-cut,rolling-restart
 .PHONY: chaos-queues
-chaos-queues: ## Run chaos for 5 minutes with workers of a queue (SECONDS=, CHAOS_ARGS=)
-	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads queues --rate 200 --faults $(QUEUE_FAULTS) $(CHAOS_ARGS)"
+chaos-queues: chaos-librdkafka ## Run chaos for 5 minutes with workers and share consumers of queues (SECONDS=, CHAOS_ARGS=)
+	@PATH=$(CACHE)/chaos-kafka/bin:$$PATH $(MAKE) chaos SECONDS=$(or $(SECONDS),300) \
+		CHAOS_ARGS="--workloads queues,share-groups --rate 200 --faults $(QUEUE_FAULTS) $(CHAOS_ARGS)"
 
 REWRITING_FAULTS := kill,kill-all,power-cut,power-cut-all,bit-flips,live-bit-flips
 .PHONY: chaos-rewriting
@@ -693,6 +694,12 @@ bench-jobs: $(if $(FLOTILLA_BIN),,build) ## Take 1,000,000 keyed jobs from a que
 	@.ci/deps kcat protobuf-compiler
 	@python3 -B -m unittest --quiet benches.comparison.job_history_test
 	@FLOTILLA_BIN=$(or $(FLOTILLA_BIN),$(OPTIMISED)/flotilla) python3 -B -m benches jobs $(BENCH_ARGS)
+
+.PHONY: bench-workers
+bench-workers: $(if $(FLOTILLA_BIN),,build) chaos-librdkafka ## Measure share consumers and the libraries with slow jobs, crashes and restarts, beside Kafka and NATS (FLOTILLA_BIN=, BENCH_ARGS=--help; needs root)
+	@.ci/deps iproute2 protobuf-compiler
+	@$(if $(FLOTILLA_BIN),,$(BUILD_OPTIMISED) flotilla-examples --example queue_driver)
+	@FLOTILLA_BIN=$(or $(FLOTILLA_BIN),$(OPTIMISED)/flotilla) $(CACHE)/chaos-kafka/bin/python -B -m benches.workers $(BENCH_ARGS)
 
 .PHONY: bench-disk-space
 bench-disk-space: $(NODE_TARGET) ## Write 20 GB to 1,000 partitions of mixed retention, and compare disk space with live bytes, in 13 minutes (BENCH_ARGS=--help)

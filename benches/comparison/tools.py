@@ -1,4 +1,4 @@
-"""Downloads and builds Kafka, the load programs and the floor, once, outside of the clone."""
+"""Downloads and builds Kafka, NATS, the load programs and the floor, once, outside of the clone."""
 import functools
 import os
 import shutil
@@ -12,6 +12,7 @@ BENCHES = Path(__file__).resolve().parent.parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "flotilla"
 # As in kafka/pom.xml.
 KAFKA_VERSION = "4.4.0"
+NATS_VERSION = "2.15.3"
 BUILD_TIMEOUT_SECONDS = 1800
 LOG_LEVEL = "-Dorg.slf4j.simpleLogger.defaultLogLevel"
 
@@ -59,6 +60,14 @@ def queues() -> Path:
         build("go", "-C", copy, "build", "-tags", "generated", "-o", program, ".")
 
     make(program.with_name("compiled"), [*sorted(source.iterdir()), *definitions], compile_program)
+    return program
+
+
+@functools.cache
+def nats() -> Path:
+    program = CACHE / f"nats-{NATS_VERSION}/nats-server"
+    make(program.with_name("installed"), [], lambda: build(
+        "env", f"GOBIN={program.parent}", "go", "install", f"github.com/nats-io/nats-server/v2@v{NATS_VERSION}"))
     return program
 
 

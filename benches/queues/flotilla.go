@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
 	v1 "flotilla.example/benches/queues/flotilla/v1"
@@ -32,10 +33,18 @@ func openQueue(addresses []string, name string) *queue {
 	// By default, gRPC would wait up to two minutes before it connects to a restarted node.
 	reconnects := backoff.DefaultConfig
 	reconnects.MaxDelay = time.Second
+	transport := insecure.NewCredentials()
+	if config := tlsConfig(); config != nil {
+		transport = credentials.NewTLS(config)
+	}
+	options := []grpc.DialOption{grpc.WithTransportCredentials(transport), grpc.WithNoProxy(),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnects, MinConnectTimeout: callTimeout})}
+	if key := readKey(); key != nil {
+		options = append(options, grpc.WithPerRPCCredentials(key))
+	}
 	opened := &queue{name: name}
 	for _, address := range addresses {
-		connection := must(grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnects, MinConnectTimeout: callTimeout})))
+		connection := must(grpc.NewClient("passthrough:///"+address, options...))
 		opened.nodes = append(opened.nodes, v1.NewQueuesClient(connection))
 	}
 	return opened
@@ -54,19 +63,19 @@ func flotillaWorkers(addresses []string, name string, count int) []worker {
 	return workers
 }
 
-func (q *queue) acceptBatch(batch int) []uint64 {
+func (q *queue) acceptBatch(batch int) []position {
 	messages := q.receive("", batch).Messages
 	if len(messages) == 0 {
 		return nil
 	}
-	offsets := make([]uint64, len(messages))
+	positions := make([]position, len(messages))
 	settlements := make([]*v1.Settlement, len(messages))
 	for at, message := range messages {
-		offsets[at] = message.Offset
+		positions[at] = position{message.Partition, message.Offset}
 		settlements[at] = &v1.Settlement{Receipt: message.Receipt, Action: v1.Settlement_ACTION_ACCEPT}
 	}
 	q.mustSettle(settlements...)
-	return offsets
+	return positions
 }
 
 func (q *queue) progress() results {

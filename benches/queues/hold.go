@@ -24,7 +24,7 @@ func hold(addresses []string, name string, laterCount, workerCount int, duration
 	receipt := received.Messages[0].Receipt
 	begin := time.Now()
 	counted := newTally(1 + laterCount)
-	counted.add([]uint64{0})
+	counted.add([]position{{offset: 0}})
 	go counted.run(flotillaWorkers(addresses, name, workerCount), holdBatch)
 
 	interval := time.Duration(received.LeaseMs) * time.Millisecond / 3
@@ -34,7 +34,7 @@ func hold(addresses []string, name string, laterCount, workerCount int, duration
 		holder.mustSettle(&v1.Settlement{Receipt: receipt, Action: v1.Settlement_ACTION_RENEW})
 	}
 	counted.mutex.Lock()
-	measured := results{"held": time.Since(begin).Seconds(), "renewals": float64(renewals), "later": float64(counted.accepted - 1),
+	measured := results{"held": time.Since(begin).Seconds(), "renewals": float64(renewals), "later": float64(len(counted.isAccepted) - 1),
 		"later_seconds": counted.lastAt.Sub(begin).Seconds()}
 	counted.mutex.Unlock()
 	holder.mustSettle(&v1.Settlement{Receipt: receipt, Action: v1.Settlement_ACTION_ACCEPT})

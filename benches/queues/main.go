@@ -24,6 +24,14 @@ func main() {
 	switch command {
 	case "flotilla":
 		measured = acceptAll(flotillaWorkers(addresses(), arguments[1], number(3)), number(2), number(4))
+	case "nats":
+		consumer := createConsumer(addresses(), arguments[1])
+		measured = acceptAll(consumer.workers(number(3)), number(2), number(4))
+		consumer.delete()
+	case "nats-fill":
+		fillStream(addresses(), arguments[1], number(2), number(3))
+	case "share":
+		consumeShares(addresses(), arguments[1], arguments[2], number(3), number(4))
 	case "work":
 		work(openQueue(addresses(), arguments[1]), arguments[2], arguments[3])
 	case "hold":

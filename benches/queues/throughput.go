@@ -9,20 +9,25 @@ import (
 	"time"
 )
 
-// A worker fetches up to batch messages and accepts them. It returns their offsets when all acceptances are confirmed.
-type worker func(batch int) []uint64
+type position struct {
+	partition uint32
+	offset    uint64
+}
 
-// tally counts accepted messages of one partition. A message that is accepted twice is an error.
+// A worker fetches up to batch messages and accepts them. It returns their positions when all acceptances are confirmed.
+type worker func(batch int) []position
+
+// tally counts accepted messages. A message that is accepted twice is an error.
 type tally struct {
 	mutex      sync.Mutex
-	isAccepted []bool
-	accepted   int
+	isAccepted map[position]bool
+	expected   int
 	batches    int
 	lastAt     time.Time
 }
 
 func newTally(count int) *tally {
-	return &tally{isAccepted: make([]bool, count), lastAt: time.Now()}
+	return &tally{isAccepted: make(map[position]bool, count), expected: count, lastAt: time.Now()}
 }
 
 func acceptAll(workers []worker, count, batch int) results {
@@ -39,7 +44,7 @@ func (t *tally) run(workers []worker, batch int) {
 	var running sync.WaitGroup
 	for _, acceptBatch := range workers {
 		running.Go(func() {
-			for t.count() < len(t.isAccepted) {
+			for t.count() < t.expected {
 				t.add(acceptBatch(batch))
 			}
 		})
@@ -47,22 +52,21 @@ func (t *tally) run(workers []worker, batch int) {
 	running.Wait()
 }
 
-func (t *tally) add(offsets []uint64) {
+func (t *tally) add(positions []position) {
 	t.mutex.Lock()
 	defer t.mutex.Unlock()
-	if len(offsets) == 0 {
+	if len(positions) == 0 {
 		if time.Since(t.lastAt) > timeout {
-			log.Fatalf("no message for %v, after %d of %d", timeout, t.accepted, len(t.isAccepted))
+			log.Fatalf("no message for %v, after %d of %d", timeout, len(t.isAccepted), t.expected)
 		}
 		return
 	}
-	for _, offset := range offsets {
-		if t.isAccepted[offset] {
-			log.Fatalf("the message at offset %d was delivered twice", offset)
+	for _, at := range positions {
+		if t.isAccepted[at] {
+			log.Fatalf("the message at %+v was delivered twice", at)
 		}
-		t.isAccepted[offset] = true
+		t.isAccepted[at] = true
 	}
-	t.accepted += len(offsets)
 	t.batches++
 	t.lastAt = time.Now()
 }
@@ -70,5 +74,5 @@ func (t *tally) add(offsets []uint64) {
 func (t *tally) count() int {
 	t.mutex.Lock()
 	defer t.mutex.Unlock()
-	return t.accepted
+	return len(t.isAccepted)
 }

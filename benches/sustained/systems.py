@@ -4,6 +4,7 @@ import dataclasses
 import enum
 import re
 import secrets
+from pathlib import Path
 
 from tests.deployment import (
     REFERENCE,
@@ -124,18 +125,22 @@ class Kafka(System):
         if key_file := self.deployment.team.key_file:
             key_file.write_text(secrets.token_hex(16))
             users = ["--add-scram", f"SCRAM-SHA-512=[name={TEAM},password={self.deployment.team.key()}]"]
-        files = {node: write_properties(self.directory / f"node-{node.number}.properties", self.settings(node))
-                 for node in self.deployment.nodes}
-        for node, file in files.items():
+        for node in self.deployment.nodes:
+            file = write_properties(self.settings_file(node), self.settings(node))
             node.host.run([*short_java(), "kafka.tools.StorageTool", "format", "--cluster-id", KAFKA_CLUSTER_ID, "--config", file, *users])
         # They start together, because a broker exits if it finds no quorum for a minute.
-        for node, file in files.items():
-            # The heap is its only memory limit. A cgroup would also limit the page cache, on which Kafka relies.
-            self.brokers.append(node.host.start([*tools.java(), f"{tools.LOG_LEVEL}=warn", "kafka.Kafka", file], node.log))
+        self.brokers = [self.start_broker(node) for node in self.deployment.nodes]
         self.deployment.wait_until("Kafka has all its brokers", self.has_all_brokers, timeout=300, interval=2)
         if key_file:
             self.administer("AclCommand", "--add", "--allow-principal", f"User:{TEAM}", "--operation", "All", "--topic", f"{TEAM}.",
-                            "--resource-pattern-type", "prefixed")
+                            "--group", f"{TEAM}.", "--resource-pattern-type", "prefixed")
+
+    def start_broker(self, node: Node) -> Process:
+        # The heap is its only memory limit. A cgroup would also limit the page cache, on which Kafka relies.
+        return node.host.start([*tools.java(), f"{tools.LOG_LEVEL}=warn", "kafka.Kafka", self.settings_file(node)], node.log)
+
+    def settings_file(self, node: Node) -> Path:
+        return self.directory / f"node-{node.number}.properties"
 
     def processes(self) -> list[Process]:
         return self.brokers
