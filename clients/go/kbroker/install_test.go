@@ -20,14 +20,16 @@ import (
 
 	"flotilla.example/clients/go/broker"
 	"flotilla.example/clients/go/debezium"
+	"flotilla.example/clients/go/flotilla"
 	"gitlab.com/kavak-it/kbroker-go-sdk/v2/kbpublisher"
 )
 
 func main() {
 	debezium.Handler(func(context.Context, debezium.Change[struct{}]) error { return nil }, kbpublisher.Deduplicate(10))
+	_, clientErr := flotilla.NewClient(flotilla.Config{})
 	_, publisherErr := kbpublisher.NewPublisher()
 	_, brokerErr := broker.New(broker.Config{})
-	fmt.Print(publisherErr, brokerErr)
+	fmt.Print(clientErr, publisherErr, brokerErr)
 }
 `
 
@@ -73,7 +75,7 @@ func TestAllModulesInstallFromGitIntoOneProgram(t *testing.T) {
 	command := exec.Command("bash", "-euc", script)
 	command.Env = append(os.Environ(), "SCRATCH="+scratch, "GOFLAGS=-modcacherw -buildvcs=false", "GOWORK=off", "GOSUMDB=off",
 		"GIT_CONFIG_GLOBAL="+filepath.Join(scratch, "gitconfig"))
-	if output, err := command.CombinedOutput(); err != nil || !strings.HasSuffix(string(output), "<nil> <nil>") {
+	if output, err := command.CombinedOutput(); err != nil || !strings.HasSuffix(string(output), "<nil> <nil> <nil>") {
 		t.Fatalf("%v: %s", err, output)
 	}
 }

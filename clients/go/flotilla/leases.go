@@ -1,0 +1,207 @@
+package flotilla
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+type lease struct {
+	jobID      string
+	cancel     context.CancelCauseFunc
+	isLost     bool
+	isSettling bool
+}
+
+type settlement struct {
+	receipt, action string
+	item            any
+}
+
+// leases renews each lease of a worker until its settlement is confirmed.
+type leases struct {
+	nodes    *nodes
+	path     string
+	logger   *slog.Logger
+	leaseMs  atomic.Int64
+	renewals *time.Ticker
+	unsent   chan settlement
+	// settled wakes the only caller of waitForAtMost.
+	settled chan struct{}
+
+	mutex sync.Mutex
+	// held has receipts as its keys.
+	held map[string]*lease
+}
+
+// startLeases renews and settles until ctx ends. It uses two goroutines, so that a slow settlement delays no renewal.
+func startLeases(ctx context.Context, nodes *nodes, path string, logger *slog.Logger) *leases {
+	l := &leases{
+		nodes:    nodes,
+		path:     path,
+		logger:   logger,
+		renewals: time.NewTicker(time.Second),
+		unsent:   make(chan settlement, concurrencyMax),
+		settled:  make(chan struct{}, 1),
+		held:     map[string]*lease{},
+	}
+	go l.keepRenewing(ctx)
+	go l.keepSettling(ctx)
+	return l
+}
+
+func (l *leases) count() int {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	return len(l.held)
+}
+
+// waitForAtMost also returns when ctx ends.
+func (l *leases) waitForAtMost(ctx context.Context, count int) {
+	for l.count() > count && ctx.Err() == nil {
+		select {
+		case <-l.settled:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (l *leases) setDuration(leaseMs int64) {
+	if leaseMs > 0 && l.leaseMs.Swap(leaseMs) != leaseMs {
+		// The leases that are held still have the old duration.
+		l.renewals.Reset(time.Millisecond)
+	}
+}
+
+func (l *leases) hold(receipt string, lease *lease) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	l.held[receipt] = lease
+}
+
+func (l *leases) settle(settlement settlement) {
+	l.mutex.Lock()
+	l.held[settlement.receipt].isSettling = true
+	l.mutex.Unlock()
+	l.unsent <- settlement
+}
+
+func (l *leases) keepRenewing(ctx context.Context) {
+	defer l.renewals.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.renewals.C:
+		}
+		duration := time.Duration(l.leaseMs.Load()) * time.Millisecond
+		if duration == 0 {
+			continue
+		}
+		l.renewals.Reset(duration / 3)
+		if err := l.renew(ctx, min(duration/4, attemptTimeout)); err != nil && ctx.Err() == nil {
+			l.logger.Warn("cannot renew leases, retrying", "error", err)
+			l.renewals.Reset(min(duration/10, time.Second))
+		}
+	}
+}
+
+func (l *leases) renew(ctx context.Context, timeout time.Duration) error {
+	var receipts []string
+	l.mutex.Lock()
+	for receipt, lease := range l.held {
+		if !lease.isLost {
+			receipts = append(receipts, receipt)
+		}
+	}
+	l.mutex.Unlock()
+	if len(receipts) == 0 {
+		return nil
+	}
+	response, err := l.nodes.post(ctx, l.path, map[string]any{"renew": receipts}, timeout)
+	if err != nil {
+		return err
+	}
+	l.setDuration(response.LeaseMs)
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	for _, result := range response.Settlements {
+		if lease := l.held[result.Receipt]; lease != nil && !lease.isSettling && result.Outcome != "settled" {
+			l.logger.Warn("job has lost its lease", "job", lease.jobID, "detail", result.Detail)
+			lease.isLost = true
+			lease.cancel(ErrLeaseLost)
+		}
+	}
+	return nil
+}
+
+func (l *leases) keepSettling(ctx context.Context) {
+	for {
+		var batch []settlement
+		select {
+		case <-ctx.Done():
+			return
+		case first := <-l.unsent:
+			batch = append(batch, first)
+		}
+		for len(l.unsent) > 0 {
+			batch = append(batch, <-l.unsent)
+		}
+		byAction := map[string][]any{}
+		for _, settlement := range batch {
+			byAction[settlement.action] = append(byAction[settlement.action], settlement.item)
+		}
+		for action, items := range byAction {
+			l.confirm(ctx, action, items)
+		}
+		if ctx.Err() == nil {
+			l.forget(batch)
+		}
+	}
+}
+
+func (l *leases) confirm(ctx context.Context, action string, items []any) {
+	for failures := 1; ctx.Err() == nil; failures++ {
+		response, err := l.nodes.post(ctx, l.path, map[string]any{action: items}, attemptTimeout)
+		var refusal *QueueError
+		switch {
+		case err == nil:
+			l.logRefusals(action, response)
+			return
+		case action == "defer" && errors.As(err, &refusal) && refusal.Code == "INVALID_ARGUMENT":
+			l.logger.Warn("releasing jobs, because the cluster cannot defer them", "error", err)
+			action = "release"
+		case isRetryable(err):
+			l.logger.Warn("cannot settle jobs, retrying", "action", action, "error", err)
+			time.Sleep(backoff(failures))
+		default:
+			l.logger.Error("cannot settle jobs, so they will run again", "action", action, "error", err)
+			return
+		}
+	}
+}
+
+func (l *leases) logRefusals(action string, response *queueResponse) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	for _, result := range response.Settlements {
+		if lease := l.held[result.Receipt]; lease != nil && result.Outcome != "settled" && result.Outcome != "already-finished" {
+			l.logger.Warn("cannot settle job", "job", lease.jobID, "action", action, "detail", result.Detail)
+		}
+	}
+}
+
+func (l *leases) forget(batch []settlement) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	for _, settlement := range batch {
+		delete(l.held, settlement.receipt)
+	}
+	select {
+	case l.settled <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,124 @@
+// Renews each lease of a worker until its settlement is confirmed. The loops end with their thread.
+
+import { EventEmitter, once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import { FlotillaError } from "./error.js";
+import type { Message, Settlement } from "./protocol.js";
+import { ATTEMPT_TIMEOUT_MS, backoffMs, type Transport } from "./transport.js";
+
+export type Lease = { receipt: string; jobId: string; isLost: boolean; settlement?: Settlement };
+type Settled = { settlements: { outcome: string; detail?: string }[]; lease_ms?: number };
+
+export class Leases {
+    readonly #held = new Set<Lease>();
+    readonly #events = new EventEmitter();
+    #leaseMs = 30_000;
+    #renewal?: NodeJS.Timeout;
+
+    constructor(
+        private readonly transport: Transport,
+        private readonly path: string,
+        private readonly warn: (text: string) => void,
+        private readonly onLost: (lease: Lease, reason: string) => void,
+    ) {
+        this.#renewAfter(0);
+        void this.#keepSettling();
+    }
+
+    get size(): number {
+        return this.#held.size;
+    }
+
+    async waitForAtMost(size: number): Promise<void> {
+        while (this.size > size) await once(this.#events, "settled");
+    }
+
+    setDuration(leaseMs?: number): void {
+        if (!leaseMs || leaseMs === this.#leaseMs) return;
+        this.#leaseMs = leaseMs;
+        this.#renewAfter(0);
+    }
+
+    hold({ receipt, id }: Message): Lease {
+        const lease = { receipt, jobId: id, isLost: false };
+        this.#held.add(lease);
+        return lease;
+    }
+
+    settle(lease: Lease, settlement: Settlement): void {
+        lease.settlement = settlement;
+        this.#events.emit("finished");
+    }
+
+    #renewAfter(delayMs: number): void {
+        clearTimeout(this.#renewal);
+        this.#renewal = setTimeout(() => this.#renew(), delayMs);
+    }
+
+    async #renew(): Promise<void> {
+        this.#renewAfter(this.#leaseMs / 3);
+        const leases = [...this.#held].filter(({ isLost }) => !isLost);
+        if (leases.length === 0) return;
+        try {
+            const receipts = leases.map(({ receipt }) => receipt);
+            const results = await this.#send("renew", receipts, Math.min(this.#leaseMs / 4, ATTEMPT_TIMEOUT_MS));
+            for (const [index, lease] of leases.entries()) {
+                if (results[index].outcome === "settled" || lease.settlement) continue;
+                lease.isLost = true;
+                this.onLost(lease, `the job has lost its lease: ${results[index].detail}`);
+            }
+        } catch (error) {
+            this.warn(`cannot renew ${leases.length} leases, retrying: ${error}`);
+            this.#renewAfter(Math.min(this.#leaseMs / 10, 1000));
+        }
+    }
+
+    async #keepSettling(): Promise<void> {
+        for (;;) {
+            const held = [...this.#held];
+            const action = held.find(({ settlement }) => settlement)?.settlement?.action;
+            if (!action) {
+                await once(this.#events, "finished");
+                continue;
+            }
+            const leases = held.filter(({ settlement }) => settlement?.action === action);
+            await this.#confirm(action, leases);
+            for (const lease of leases) this.#held.delete(lease);
+            this.#events.emit("settled");
+        }
+    }
+
+    async #confirm(action: Settlement["action"], leases: Lease[]): Promise<void> {
+        const items = leases.map(({ receipt, settlement }) =>
+            action === "accept" ? receipt : { receipt, reason: settlement?.reason, delay: settlement?.delay },
+        );
+        for (let failures = 1; ; failures++) {
+            try {
+                const results = await this.#send(action, items, ATTEMPT_TIMEOUT_MS);
+                for (const [index, { outcome, detail }] of results.entries()) {
+                    if (outcome !== "settled" && outcome !== "already-finished")
+                        this.warn(`cannot ${action} job ${leases[index].jobId}: ${detail}`);
+                }
+                return;
+            } catch (error) {
+                if (!(error instanceof FlotillaError)) throw error;
+                if (action === "defer" && error.code === "INVALID_ARGUMENT") {
+                    this.warn(`releasing ${leases.length} jobs, because the cluster cannot defer them: ${error.message}`);
+                    return this.#confirm("release", leases);
+                }
+                this.warn(
+                    `cannot ${action} ${leases.length} jobs, ${error.retryable ? "retrying" : "so they will run again"}: ${error.message}`,
+                );
+                if (!error.retryable) return;
+                await sleep(backoffMs(failures));
+            }
+        }
+    }
+
+    async #send(action: string, items: unknown[], timeoutMs: number): Promise<Settled["settlements"]> {
+        const body = JSON.stringify({ [action]: items });
+        const response = await this.transport.post<Settled>({ path: this.path, body, expect: "settlements", timeoutMs });
+        this.setDuration(response.lease_ms);
+        return response.settlements;
+    }
+}
