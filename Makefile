@@ -46,12 +46,14 @@ ifeq ($(NODE_PROFILE),dev)
 NODE_TARGET := dev
 NODE_DIRECTORY := $(DEV)
 BUILD_CHAOS = $(BUILD) --bin chaos
+BUILD_DRIVER = $(BUILD) --bin flotilla
 # Unoptimised nodes on two slow cores do not catch up after the faults at a higher rate.
 CHAOS_RATE := --rate 500
 else
 NODE_TARGET := build
 NODE_DIRECTORY := $(OPTIMISED)
 BUILD_CHAOS = $(BUILD_OPTIMISED) flotilla-chaos
+BUILD_DRIVER = $(BUILD_OPTIMISED) flotilla-examples
 endif
 CHAOS = FLOTILLA_BIN=$(NODE_DIRECTORY)/flotilla $(NODE_DIRECTORY)/chaos
 
@@ -105,9 +107,15 @@ package: dist ## Build a Debian package and a tarball
 	@rm -f $(CACHE)/package/flotilla_*.deb $(CACHE)/package/flotilla-*.tar.gz
 	@cluster/package/build $(DIST)/flotilla $(CACHE)/package
 
+.PHONY: libraries
+libraries: ## Build the packages of the libraries for Python, TypeScript and Go
+	@.ci/languages --without-java
+	@clients/package $(CACHE)/libraries
+	@ls $(CACHE)/libraries/*
+
 .PHONY: release
-release: dist ## Build package, tarball, image and chart of this commit, with checksums and a list of dependencies (needs Helm or micromamba)
-	@.ci/deps python3
+release: dist ## Build package, tarball, image, chart and libraries of this commit, with checksums and a list of dependencies (needs Helm or micromamba)
+	@.ci/languages --without-java
 	@.ci/with-docker cluster/release/build $(DIST)/flotilla $(CACHE)/release
 
 # The crates of the workspace that others can require by version.
@@ -374,6 +382,12 @@ test-go: dev ## Test all Go modules with real nodes, and install them from a loc
 	@for module in . broker interop kbroker; do \
 		(cd clients/go/$$module && FLOTILLA_BIN=$(BINARY) FLOTILLA_BINARY=$(BINARY) go test -count 1 ./...) || exit; \
 	done
+
+.PHONY: test-libraries
+test-libraries: $(NODE_TARGET) ## Install the libraries of all four languages, and test them on the reference deployment (needs root)
+	@.ci/languages --without-java iproute2 git
+	@.ci/timed "build of the driver" $(BUILD_DRIVER) --example queue_driver
+	@python3 -B -m tests.libraries $(NODE_DIRECTORY)/flotilla
 
 .PHONY: test-kafka
 test-kafka: $(NODE_TARGET) ## Write and read with Kafka's clients for Java, Go, Node.js and Python on the reference deployment, while a node is killed (CLIENTS=go,node; needs root)

@@ -78,6 +78,7 @@ def run(deployment: Deployment, command: list[str]) -> int:
         "PATH": f"{control.directory}{os.pathsep}{os.environ['PATH']}",
         "DEPLOYMENT_DIRECTORY": str(deployment.directory),
         "DEPLOYMENT_OPERATOR_KEY_FILE": str(operator.key_file),
+        "FLOTILLA_HTTP_URL": ",".join(team.url(node) for node in team.nodes),
         "DEPLOYMENT_URL": team.url(),
         "KCAT_CONFIG": str(write_properties(deployment.directory / "librdkafka.properties", team.librdkafka())),
         "KAFKA_CLIENT_PROPERTIES": str(write_properties(deployment.directory / "java.properties", team.java())),

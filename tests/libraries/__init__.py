@@ -1,0 +1,1 @@
+"""Tests the libraries of all languages against the reference deployment. See README.md."""
