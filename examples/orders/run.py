@@ -1,6 +1,7 @@
 """Follows docs/build-an-application.md in each language, as a reader would: runs the program, and then its tests.
 
-The files and commands come from the pages. Only the lock files come from this directory.
+The files and commands come from the pages. Only the lock files come from this directory. npm installs the library of
+the last commit.
 """
 
 import argparse
@@ -85,6 +86,7 @@ class Reader:
         (directory / "bin/flotilla").symlink_to(binary)
         self.environment = os.environ | {
             "PATH": f"{directory}/bin:{os.environ['PATH']}",
+            "CLONE": str(HERE.parents[1]),
             "FLOTILLA_BIN": str(binary),
             "FLOTILLA_BOOTSTRAP": f"127.0.0.1:{PORT}",
             "FLOTILLA_URL": f"http://127.0.0.1:{PORT + 2}",

@@ -4,78 +4,57 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
-	"log"
 	"net/http"
-	"strconv"
 	"time"
 
-	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+	"flotilla.example/clients/go/flotilla"
 )
 
 // Billing is the webhook to which Flotilla posts each order.
 type Billing struct {
 	FlotillaURL   string
-	Webhook       *webhooks.Webhook
+	Client        *flotilla.Client
 	Charge        func(Order) error
 	ReminderDelay time.Duration
 }
 
 type object = map[string]any
 
-func (b *Billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
-	if err != nil || b.Webhook.Verify(body, r.Header) != nil {
-		w.WriteHeader(http.StatusUnauthorized)
-		return
-	}
+// Bill handles a delivery. All attempts have the same webhook id, so Flotilla stores each write once.
+func (b *Billing) Bill(ctx context.Context, delivery flotilla.Delivery) error {
 	var order Order
-	if err := json.Unmarshal(body, &order); err != nil || order.ID == "" || order.Total <= 0 {
-		w.Header().Set("X-KB-Disposition", "dead-letter") // a retry cannot help
-		w.WriteHeader(http.StatusUnprocessableEntity)
-		return
+	if delivery.Decode(&order) != nil || order.ID == "" || order.Total <= 0 {
+		return flotilla.Reject(errors.New("the order is invalid")) // a retry cannot help
 	}
-	if err := b.bill(r.Context(), order, r.Header.Get("webhook-id")); err != nil {
-		log.Printf("cannot bill order %s: %v", order.ID, err)
-		w.WriteHeader(http.StatusInternalServerError) // Flotilla retries
-		return
-	}
-	w.WriteHeader(http.StatusNoContent)
-}
-
-// All attempts have the same webhook id, so Flotilla stores each write once.
-func (b *Billing) bill(ctx context.Context, order Order, webhookID string) error {
 	if err := b.Charge(order); err != nil {
-		return err
+		return err // Flotilla retries
 	}
-	transaction := object{"records": []object{
+	records := []object{
 		{"topic": "invoices", "key": order.ID, "value": order},
 		{"topic": "shipments", "key": order.ID, "value": object{"id": order.ID}},
-	}}
-	if err := b.post(ctx, "/v1/transactions/"+webhookID+"/commit", transaction, nil); err != nil {
+	}
+	if err := b.commit(ctx, delivery.WebhookID, records); err != nil {
 		return err
 	}
-	due := time.Now().Add(b.ReminderDelay)
-	return b.post(ctx, "/scheduled/reminders", object{"id": order.ID}, map[string]string{
-		"Idempotency-Key":       webhookID,
-		"Flotilla-Scheduled-At": strconv.FormatInt(due.UnixMilli(), 10),
-	})
+	reminder := flotilla.Event{ID: delivery.WebhookID, Payload: object{"id": order.ID}}
+	_, err := b.Client.PublishAfter(ctx, "reminders", reminder, b.ReminderDelay)
+	return err
 }
 
-func (b *Billing) post(ctx context.Context, path string, body object, headers map[string]string) error {
-	data, err := json.Marshal(body)
+func (b *Billing) commit(ctx context.Context, transactionID string, records []object) error {
+	body, err := json.Marshal(object{"records": records})
 	if err != nil {
 		return err
 	}
-	request, err := http.NewRequestWithContext(ctx, "POST", b.FlotillaURL+path, bytes.NewReader(data))
+	url := b.FlotillaURL + "/v1/transactions/" + transactionID + "/commit"
+	request, err := http.NewRequestWithContext(ctx, "POST", url, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	for name, value := range headers {
-		request.Header.Set(name, value)
-	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
@@ -83,7 +62,7 @@ func (b *Billing) post(ctx context.Context, path string, body object, headers ma
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	if response.StatusCode >= 300 {
-		return fmt.Errorf("POST %s: %s", path, text)
+		return fmt.Errorf("POST %s: %s", url, text)
 	}
 	return err
 }

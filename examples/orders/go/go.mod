@@ -3,6 +3,7 @@ module orders
 go 1.26.0
 
 require (
+	flotilla.example/clients/go v0.0.0
 	github.com/standard-webhooks/standard-webhooks/libraries v1.3.0
 	github.com/twmb/franz-go v1.22.3
 )
@@ -12,3 +13,5 @@ require (
 	github.com/pierrec/lz4/v4 v4.1.33 // indirect
 	github.com/twmb/franz-go/pkg/kmsg v1.15.1 // indirect
 )
+
+replace flotilla.example/clients/go => ../../../clients/go

@@ -12,7 +12,7 @@ import (
 	"os/signal"
 	"time"
 
-	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+	"flotilla.example/clients/go/flotilla"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -26,7 +26,13 @@ func run() error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 
-	webhook, err := webhooks.NewWebhook(os.Getenv("WEBHOOK_SECRET"))
+	url := cmp.Or(os.Getenv("FLOTILLA_URL"), "http://127.0.0.1:7402")
+	client, err := flotilla.NewClient(flotilla.Config{URL: url})
+	if err != nil {
+		return err
+	}
+	billing := &Billing{FlotillaURL: url, Client: client, Charge: charge, ReminderDelay: 5 * time.Second}
+	webhook, err := flotilla.Webhook(billing.Bill, os.Getenv("WEBHOOK_SECRET"))
 	if err != nil {
 		return err
 	}
@@ -34,19 +40,17 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	go http.Serve(listener, &Billing{
-		FlotillaURL:   cmp.Or(os.Getenv("FLOTILLA_URL"), "http://127.0.0.1:7402"),
-		Webhook:       webhook,
-		Charge:        charge,
-		ReminderDelay: 5 * time.Second,
-	})
+	go http.Serve(listener, webhook)
 
 	bootstrap := cmp.Or(os.Getenv("KAFKA_BOOTSTRAP"), "127.0.0.1:9092")
 	if err := Place(ctx, bootstrap, Order{"101", 25}, Order{"102", 5000}); err != nil {
 		return err
 	}
-	worker := make(chan error)
-	go func() { worker <- Ship(ctx, bootstrap, dispatch) }()
+	worker := make(chan error, 1)
+	go func() {
+		worker <- Ship(ctx, client, dispatch)
+		stop()
+	}()
 	err = Follow(ctx, bootstrap, func(record *kgo.Record) {
 		fmt.Println(record.Topic, string(record.Value))
 	})

@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"flotilla.example/clients/go/flotilla"
 	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -27,9 +28,10 @@ import (
 const secret = "whsec_b25seSBmb3IgdGhlIHRlc3RzIG9mIG9yZGVycyEh"
 
 var (
-	flotilla = cmp.Or(os.Getenv("FLOTILLA_BIN"), "flotilla")
-	port, _  = strconv.Atoi(cmp.Or(os.Getenv("FLOTILLA_PORT"), "20000"))
-	kafka    = address(4)
+	binary  = cmp.Or(os.Getenv("FLOTILLA_BIN"), "flotilla")
+	port, _ = strconv.Atoi(cmp.Or(os.Getenv("FLOTILLA_PORT"), "20000"))
+	kafka   = address(4)
+	url     = "http://" + address(2)
 )
 
 func TestOrdersAreBilledOrDeadLettered(t *testing.T) {
@@ -67,13 +69,13 @@ func TestOrdersAreBilledOrDeadLettered(t *testing.T) {
 }
 
 func TestShipmentsAreRetriedOrDeadLettered(t *testing.T) {
-	startNode(t)
+	client := startNode(t)
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
 	attempts := map[string]int{}
 	worker := make(chan error, 1)
 	go func() {
-		worker <- Ship(ctx, kafka, func(id string) error {
+		worker <- Ship(ctx, client, func(id string) error {
 			if attempts[id]++; id == "failing" || attempts[id] == 1 {
 				return errors.New("the parcel service is busy")
 			}
@@ -82,9 +84,8 @@ func TestShipmentsAreRetriedOrDeadLettered(t *testing.T) {
 	}()
 
 	for _, shipment := range []string{`{"id":"flaky"}`, `{"id":"failing"}`, `{}`} {
-		response, err := http.Post("http://"+address(2)+"/publish/shipments", "application/json", strings.NewReader(shipment))
+		_, err := client.Publish(ctx, "shipments", flotilla.Event{Payload: shipment})
 		check(t, err)
-		response.Body.Close()
 	}
 	want := []string{`{"id":"failing"}`, `{}`}
 	var deadLetters []string
@@ -107,11 +108,11 @@ func TestShipmentsAreRetriedOrDeadLettered(t *testing.T) {
 func TestRepeatedDeliveryWritesOneInvoice(t *testing.T) {
 	billing := start(t, charge)
 	for range 2 {
-		if response := deliver(t, billing, `{"id":"101","total":25}`, secret); response.Code != 204 {
+		if response := deliver(t, billing, `{"id":"101","total":25}`, secret); response.Code != 200 {
 			t.Fatalf("status %d", response.Code)
 		}
 	}
-	response, err := http.Get(billing.FlotillaURL + "/v1/topics/invoices/records")
+	response, err := http.Get(url + "/v1/topics/invoices/records")
 	check(t, err)
 	defer response.Body.Close()
 	var invoices struct{ Records []any }
@@ -130,29 +131,28 @@ func TestInvalidOrderIsNotRetried(t *testing.T) {
 
 func TestWrongSignatureIsRefused(t *testing.T) {
 	response := deliver(t, start(t, charge), `{"id":"101","total":25}`, "whsec_b3RoZXIh")
-	if response.Code != 401 {
+	if response.Code != 403 {
 		t.Errorf("status %d", response.Code)
 	}
 }
 
 // start runs a node and the webhook until the test ends.
-func start(t *testing.T, charge func(Order) error) *Billing {
-	startNode(t)
-	webhook, err := webhooks.NewWebhook(secret)
+func start(t *testing.T, charge func(Order) error) http.Handler {
+	billing := &Billing{url, startNode(t), charge, 2 * time.Second}
+	webhook, err := flotilla.Webhook(billing.Bill, secret)
 	check(t, err)
-	billing := &Billing{"http://" + address(2), webhook, charge, 2 * time.Second}
 	listener, err := net.Listen("tcp", address(5))
 	check(t, err)
 	t.Cleanup(func() { listener.Close() })
-	go http.Serve(listener, billing)
-	return billing
+	go http.Serve(listener, webhook)
+	return webhook
 }
 
-func startNode(t *testing.T) {
+func startNode(t *testing.T) *flotilla.Client {
 	directory := t.TempDir()
 	check(t, os.Mkdir(directory+"/secrets", 0o700))
 	check(t, os.WriteFile(directory+"/secrets/webhook", []byte(secret), 0o600))
-	node := exec.Command(flotilla, "dev", "--nodes=1", fmt.Sprint("--base-port=", port),
+	node := exec.Command(binary, "dev", "--nodes=1", fmt.Sprint("--base-port=", port),
 		"--data-dir="+directory, "--set=listen.kafka="+kafka, "--set=listen.connect=off")
 	node.Stderr = t.Output()
 	stdout, err := node.StdoutPipe()
@@ -166,13 +166,16 @@ func startNode(t *testing.T) {
 		t.Fatal("the node has not started")
 	}
 	t.Setenv("WEBHOOK_PORT", strconv.Itoa(port+5))
-	apply := exec.Command(flotilla, "apply", "--file=../topics.yaml", "--bootstrap="+address(0))
+	apply := exec.Command(binary, "apply", "--file=../topics.yaml", "--bootstrap="+address(0))
 	apply.Stderr = t.Output()
 	check(t, apply.Run())
+	client, err := flotilla.NewClient(flotilla.Config{URL: url})
+	check(t, err)
+	return client
 }
 
 // deliver calls the webhook as Flotilla does.
-func deliver(t *testing.T, billing *Billing, body, secret string) *httptest.ResponseRecorder {
+func deliver(t *testing.T, billing http.Handler, body, secret string) *httptest.ResponseRecorder {
 	webhook, err := webhooks.NewWebhook(secret)
 	check(t, err)
 	now := time.Now()

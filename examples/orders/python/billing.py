@@ -2,7 +2,6 @@
 
 import json
 import logging
-import time
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from http import HTTPStatus
@@ -10,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 from urllib.request import Request, urlopen
 
-from standardwebhooks import Webhook, WebhookVerificationError
+from flotilla import Client, FlotillaError, SignatureError, Webhook
 
 from orders import Order
 
@@ -20,6 +19,7 @@ log = logging.getLogger(__name__)
 @dataclass
 class Billing:
     flotilla_url: str
+    client: Client
     webhook: Webhook
     charge: Callable[[Order], None]
     reminder_seconds: int
@@ -31,7 +31,7 @@ class Billing:
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-                status = handle({name.lower(): value for name, value in self.headers.items()}, body)
+                status = handle(dict(self.headers), body)
                 self.send_response(status)
                 if status == HTTPStatus.UNPROCESSABLE_ENTITY:
                     self.send_header("X-KB-Disposition", "dead-letter")  # a retry cannot help
@@ -43,15 +43,15 @@ class Billing:
 
     def handle(self, headers: dict[str, str], body: bytes) -> HTTPStatus:
         try:
-            self.webhook.verify(body, headers, json_parse=False)
-        except (WebhookVerificationError, ValueError):
+            webhook_id = self.webhook.verify(body, headers)
+        except SignatureError:
             return HTTPStatus.UNAUTHORIZED
         order = parse(body)
         if order is None:
             return HTTPStatus.UNPROCESSABLE_ENTITY
         try:
-            self.bill(order, headers["webhook-id"])
-        except (OSError, RuntimeError) as error:
+            self.bill(order, webhook_id)
+        except (FlotillaError, OSError, RuntimeError) as error:
             log.warning("cannot bill order %s: %s", order.id, error)
             return HTTPStatus.INTERNAL_SERVER_ERROR  # Flotilla retries
         return HTTPStatus.NO_CONTENT
@@ -63,15 +63,10 @@ class Billing:
             {"topic": "invoices", "key": order.id, "value": asdict(order)},
             {"topic": "shipments", "key": order.id, "value": {"id": order.id}},
         ]
-        self.post(f"/v1/transactions/{webhook_id}/commit", {"records": records}, {})
-        due_ms = int((time.time() + self.reminder_seconds) * 1000)
-        headers = {"Idempotency-Key": webhook_id, "Flotilla-Scheduled-At": str(due_ms)}
-        self.post("/scheduled/reminders", {"id": order.id}, headers)
-
-    def post(self, path: str, body: object, headers: dict[str, str]) -> None:
-        headers = {"Content-Type": "application/json", **headers}
-        request = Request(self.flotilla_url + path, json.dumps(body).encode(), headers)
-        urlopen(request, timeout=10).close()
+        url = f"{self.flotilla_url}/v1/transactions/{webhook_id}/commit"
+        commit = Request(url, json.dumps({"records": records}).encode(), {"Content-Type": "application/json"})
+        urlopen(commit, timeout=10).close()
+        self.client.schedule("reminders", {"id": order.id}, self.reminder_seconds, id=webhook_id)
 
 
 def parse(body: bytes) -> Order | None:

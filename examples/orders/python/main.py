@@ -2,7 +2,7 @@ import os
 from contextlib import suppress
 from threading import Event, Lock, Thread
 
-from standardwebhooks import Webhook
+from flotilla import Client, Webhook
 
 from billing import Billing
 from orders import Order, follow, place
@@ -31,13 +31,19 @@ def dispatch(order_id: str) -> None:
 def main() -> None:
     bootstrap = os.getenv("KAFKA_BOOTSTRAP", "127.0.0.1:9092")
     flotilla_url = os.getenv("FLOTILLA_URL", "http://127.0.0.1:7402")
-    billing = Billing(flotilla_url, Webhook(os.environ["WEBHOOK_SECRET"]), charge, reminder_seconds=5)
+    client = Client(flotilla_url)
+    billing = Billing(flotilla_url, client, Webhook(os.environ["WEBHOOK_SECRET"]), charge, reminder_seconds=5)
     billing.serve(int(os.getenv("WEBHOOK_PORT", "9900")))
-    Thread(target=ship, args=(flotilla_url, dispatch, Event()), daemon=True).start()
-
-    place(bootstrap, [Order("101", 25), Order("102", 5000)])
-    for topic, value in follow(bootstrap):
-        show(topic, value.decode(errors="replace"))
+    stop = Event()
+    worker = Thread(target=ship, args=(client, dispatch, stop))
+    worker.start()
+    try:
+        place(bootstrap, [Order("101", 25), Order("102", 5000)])
+        for topic, value in follow(bootstrap):
+            show(topic, value.decode(errors="replace"))
+    finally:
+        stop.set()
+        worker.join()
 
 
 if __name__ == "__main__":

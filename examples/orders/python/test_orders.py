@@ -13,7 +13,8 @@ from threading import Event, Thread
 from urllib.request import urlopen
 
 import pytest
-from standardwebhooks import Webhook
+import standardwebhooks
+from flotilla import Client, Webhook
 
 from billing import Billing
 from orders import Order, follow, place
@@ -55,7 +56,7 @@ def charges(node: None) -> Iterator[Counter[str]]:
         if order.id == "failing" or (order.id == "flaky" and attempts[order.id] == 1):
             raise RuntimeError("the payment has failed")
 
-    with Billing(URL, Webhook(SECRET), charge, reminder_seconds=2).serve(WEBHOOK_PORT) as server:
+    with Billing(URL, Client(URL), Webhook(SECRET), charge, reminder_seconds=2).serve(WEBHOOK_PORT) as server:
         yield attempts
         server.shutdown()
 
@@ -84,9 +85,10 @@ def test_shipments_are_retried_or_dead_lettered(request: pytest.FixtureRequest) 
 
     stop = Event()
     request.addfinalizer(stop.set)
-    Thread(target=ship, args=(URL, dispatch, stop), daemon=True).start()
-    for shipment in [b'{"id":"flaky"}', b'{"id":"failing"}', b"{}"]:
-        urlopen(f"{URL}/publish/shipments", shipment).close()
+    client = Client(URL)
+    Thread(target=ship, args=(client, dispatch, stop), daemon=True).start()
+    for shipment in [{"id": "flaky"}, {"id": "failing"}, {}]:
+        client.publish("shipments", shipment)
     with closing(follow(KAFKA)) as records:
         dead_letters = (value for topic, value in records if topic == "shipping_errors")
         assert set(islice(dead_letters, 2)) == {b'{"id":"failing"}', b"{}"}
@@ -115,7 +117,7 @@ def deliver(body: str, secret: str) -> HTTPResponse:
     headers = {
         "webhook-id": "delivery-1",
         "webhook-timestamp": str(int(now.timestamp())),
-        "webhook-signature": Webhook(secret).sign("delivery-1", now, body),
+        "webhook-signature": standardwebhooks.Webhook(secret).sign("delivery-1", now, body),
     }
     with closing(HTTPConnection("127.0.0.1", WEBHOOK_PORT)) as connection:
         connection.request("POST", "/", body, headers)

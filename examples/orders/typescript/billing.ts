@@ -3,11 +3,12 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import { buffer } from "node:stream/consumers";
-import type { Webhook } from "standardwebhooks";
+import type { Client, Webhook } from "flotilla-client";
 import type { Order } from "./orders.ts";
 
 export type Billing = {
     flotillaUrl: string;
+    client: Client;
     webhook: Webhook;
     charge: (order: Order) => Promise<void>;
     reminderMs: number;
@@ -31,16 +32,16 @@ export async function serve(billing: Billing, port: number): Promise<Server> {
 }
 
 async function handle(billing: Billing, request: IncomingMessage): Promise<number> {
-    const headers = request.headers as Record<string, string>;
     const body = await buffer(request);
+    let webhookId: string;
     try {
-        billing.webhook.verify(body, headers, { jsonParse: false });
+        webhookId = billing.webhook.verify(body, request.headers);
     } catch {
         return 401;
     }
     const order = parse(body);
     if (!order) return 422;
-    await bill(billing, order, headers["webhook-id"]);
+    await bill(billing, order, webhookId);
     return 204;
 }
 
@@ -52,14 +53,13 @@ async function bill(billing: Billing, order: Order, webhookId: string): Promise<
         { topic: "shipments", key: order.id, value: { id: order.id } },
     ];
     await post(`${billing.flotillaUrl}/v1/transactions/${webhookId}/commit`, { records });
-    const headers = { "Idempotency-Key": webhookId, "Flotilla-Scheduled-At": `${Date.now() + billing.reminderMs}` };
-    await post(`${billing.flotillaUrl}/scheduled/reminders`, { id: order.id }, headers);
+    await billing.client.schedule("reminders", { id: order.id }, billing.reminderMs, { id: webhookId });
 }
 
-async function post(url: string, body: object, headers: Record<string, string> = {}): Promise<void> {
+async function post(url: string, body: object): Promise<void> {
     const response = await fetch(url, {
         method: "POST",
-        headers: { "Content-Type": "application/json", ...headers },
+        headers: { "Content-Type": "application/json" },
         body: JSON.stringify(body),
         signal: AbortSignal.timeout(10_000),
     });

@@ -1,5 +1,5 @@
+import { Client, Webhook } from "flotilla-client";
 import { Kafka, logLevel } from "kafkajs";
-import { Webhook } from "standardwebhooks";
 import { serve } from "./billing.ts";
 import { follow, type Order, place } from "./orders.ts";
 import { ship } from "./shipping.ts";
@@ -22,9 +22,9 @@ async function dispatch(orderId: string): Promise<void> {
     console.log("shipping order", orderId);
 }
 
-const billing = { flotillaUrl: FLOTILLA_URL, webhook: new Webhook(WEBHOOK_SECRET), charge, reminderMs: 5000 };
+const client = new Client({ url: FLOTILLA_URL });
+const billing = { flotillaUrl: FLOTILLA_URL, client, webhook: new Webhook(WEBHOOK_SECRET), charge, reminderMs: 5000 };
 await serve(billing, Number(WEBHOOK_PORT));
-void ship(FLOTILLA_URL, dispatch);
 
 const kafka = new Kafka({ brokers: KAFKA_BOOTSTRAP.split(","), logLevel: logLevel.ERROR });
 await place(kafka, [
@@ -32,6 +32,8 @@ await place(kafka, [
     { id: "102", total: 5000 },
 ]);
 const consumer = await follow(kafka, console.log);
+await ship(client, dispatch);
 
 // Leave the group, so that its next member need not wait for a timeout.
-process.on("SIGINT", () => consumer.disconnect().finally(() => process.exit()));
+await consumer.disconnect();
+process.exit();

@@ -6,8 +6,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { PassThrough } from "node:stream";
 import { type TestContext, test } from "node:test";
+import { Client, Webhook } from "flotilla-client";
 import { Kafka, logLevel } from "kafkajs";
-import { Webhook } from "standardwebhooks";
+import { Webhook as Signer } from "standardwebhooks";
 import { serve } from "./billing.ts";
 import { follow, type Order, place } from "./orders.ts";
 import { ship } from "./shipping.ts";
@@ -18,6 +19,7 @@ const FLOTILLA_URL = `http://127.0.0.1:${PORT + 2}`;
 const KAFKA = `127.0.0.1:${PORT + 4}`;
 const WEBHOOK_PORT = PORT + 5;
 const SECRET = `whsec_${randomBytes(32).toString("base64")}`;
+const client = new Client({ url: FLOTILLA_URL });
 const timeout = 60_000;
 
 test("orders are billed or dead-lettered", { timeout }, async (t) => {
@@ -48,14 +50,15 @@ test("shipments are retried or dead-lettered", { timeout }, async (t) => {
         attempts[id] = (attempts[id] ?? 0) + 1;
         if (id === "failing" || attempts[id] === 1) throw new Error("the parcel service is busy");
     }
-    void ship(FLOTILLA_URL, dispatch, t.signal);
-    for (const body of ['{"id":"flaky"}', '{"id":"failing"}', "{}"]) {
-        assert.ok((await fetch(`${FLOTILLA_URL}/publish/shipments`, { method: "POST", body })).ok);
-    }
+    const stop = new AbortController();
+    const worker = ship(client, dispatch, AbortSignal.any([stop.signal, t.signal]));
+    for (const shipment of [{ id: "flaky" }, { id: "failing" }, {}]) await client.publish("shipments", shipment);
     const kafka = new Kafka({ brokers: [KAFKA], logLevel: logLevel.ERROR });
     const stream = new PassThrough({ objectMode: true, signal: t.signal });
     const consumer = await follow(kafka, (topic, value) => topic === "shipping_errors" && stream.write(value));
     const deadLetters = await stream.take(2).toArray().finally(consumer.disconnect);
+    stop.abort();
+    await worker;
     assert.deepEqual(deadLetters.sort(), ['{"id":"failing"}', "{}"]);
     assert.deepEqual(attempts, { flaky: 2, failing: 3 });
 });
@@ -89,7 +92,7 @@ async function start(t: TestContext): Promise<Record<string, number>> {
         attempts[id] = (attempts[id] ?? 0) + 1;
         if (id === "failing" || (id === "flaky" && attempts[id] === 1)) throw new Error("the payment has failed");
     }
-    const billing = { flotillaUrl: FLOTILLA_URL, webhook: new Webhook(SECRET), charge, reminderMs: 2000 };
+    const billing = { flotillaUrl: FLOTILLA_URL, client, webhook: new Webhook(SECRET), charge, reminderMs: 2000 };
     const server = await serve(billing, WEBHOOK_PORT);
     t.after(() => once(server.close(), "close"));
     return attempts;
@@ -120,7 +123,7 @@ function deliver(body: string, secret: string): Promise<Response> {
     const headers = {
         "webhook-id": "delivery-1",
         "webhook-timestamp": `${Math.floor(now.getTime() / 1000)}`,
-        "webhook-signature": new Webhook(secret).sign("delivery-1", now, body),
+        "webhook-signature": new Signer(secret).sign("delivery-1", now, body),
     };
     return fetch(`http://127.0.0.1:${WEBHOOK_PORT}/`, { method: "POST", headers, body });
 }
