@@ -60,14 +60,15 @@ pub(crate) async fn run(
             )
             .await;
     }
-    if has(Workload::Queues) {
-        let mut workers = JoinSet::new();
-        queues::start_workers(context, &CancellationToken::new(), &mut workers)?;
-        completion
-            .end_deliveries(WorkName::parse(queues::QUEUE)?, Workload::Queues, 0)
-            .await;
-        // This records their open calls.
-        workers.shutdown().await;
+    for workload in [Workload::Queues, Workload::ShareGroups] {
+        if has(workload) {
+            let queue = queues::name(workload)?;
+            let mut workers = JoinSet::new();
+            queues::start_workers(&queue, context, &CancellationToken::new(), &mut workers)?;
+            completion.end_deliveries(queue, workload, 0).await;
+            // This records their open calls.
+            workers.shutdown().await;
+        }
     }
     if has(Workload::Scheduled) {
         let has_wrong_clocks = faults.contains(&FaultKind::ClockJump);

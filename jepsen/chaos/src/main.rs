@@ -102,7 +102,8 @@ struct Run {
     #[arg(long, value_delimiter = ',')]
     faults: Vec<FaultKind>,
     /// Workloads to run, separated by commas, or `all`. Default: all but `kafka`, `services`, `transactions`,
-    /// `kafka-transactions`, `conditional` and `queues`. Those of Kafka need the Python package confluent-kafka.
+    /// `kafka-transactions`, `conditional`, `queues` and `share-groups`. Those of Kafka need the Python package
+    /// confluent-kafka.
     #[arg(long, value_delimiter = ',', value_parser = workloads)]
     workloads: Vec<BTreeSet<Workload>>,
     /// A setting for every node, such as `log.level="debug"`. Overrides the default of chaos runs. May be repeated.

@@ -32,7 +32,7 @@ pub(crate) enum Work {
     CreateTopic,
     DeleteTopic,
     Deliver,
-    Settle,
+    Settle(ClientKind),
     Schedule,
     Transact(ClientKind),
     ReadCommitted(ClientKind),
@@ -54,7 +54,7 @@ impl fmt::Display for Work {
             Self::DeleteTopic => "deleting topics",
             Self::Schedule => "scheduling messages",
             Self::Deliver => "receiving messages of a subscription",
-            Self::Settle => "settling messages of a queue",
+            Self::Settle(client) => return write!(f, "settling messages of a queue ({client:?})"),
             Self::Transact(client) => return write!(f, "transactions ({client:?})"),
             Self::ReadCommitted(client) => return write!(f, "reading their records ({client:?})"),
         })
@@ -116,7 +116,8 @@ const fn work_in(workload: Workload) -> &'static [Work] {
             Work::ReadCommitted(ClientKind::Kafka),
         ],
         Workload::Subscriptions => &[Work::Produce, Work::Deliver],
-        Workload::Queues => &[Work::Produce, Work::Settle],
+        Workload::Queues => &[Work::Produce, Work::Settle(ClientKind::Native)],
+        Workload::ShareGroups => &[Work::Produce, Work::Settle(ClientKind::Kafka)],
         Workload::Scheduled => &[Work::Schedule],
         // The final reads wait for all changes.
         Workload::Capture => &[],
@@ -148,7 +149,7 @@ fn work_of(operation: &Operation) -> Option<Work> {
         Action::Delivery(_) => Work::Deliver,
         Action::Settle(call) => {
             let (_, outcome) = call.outcome.ok()?;
-            (*outcome == SettleOutcome::Settled).then_some(Work::Settle)?
+            (*outcome == SettleOutcome::Settled).then_some(Work::Settle(operation.client))?
         }
         Action::Schedule(_) => Work::Schedule,
         Action::Transaction(_) => Work::Transact(operation.client),

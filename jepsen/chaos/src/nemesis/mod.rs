@@ -216,6 +216,7 @@ impl<'a, W: World> Nemesis<'a, W> {
         let begun_at = self.log.now();
         let mut rng = StdRng::seed_from_u64(step.seed);
         let was_upgrading = self.world.is_upgrading().await;
+        self.log.event(Action::Injecting);
         let begun = Box::pin(self.world.begin(&step.fault, &mut rng)).await;
         if was_upgrading && !self.world.is_upgrading().await {
             self.log.event(Action::Upgraded);

@@ -179,6 +179,21 @@ async fn short_run_passes_and_fails_once_a_record_is_hidden() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes about a minute"]
 async fn queue_survives_kills_and_restarts() {
+    Box::pin(assert_queue_passes(vec![
+        FaultKind::KillAll,
+        FaultKind::RollingRestart,
+    ]))
+    .await;
+}
+
+/// Goal: without a fault, only its own worker makes a job run again or use an attempt.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes about a minute"]
+async fn queue_without_faults_repeats_no_finished_job() {
+    Box::pin(assert_queue_passes(Vec::new())).await;
+}
+
+async fn assert_queue_passes(faults: Vec<FaultKind>) {
     let _machine = MACHINE.lock().await;
     let binary = find_binary().expect("`make dev` builds the binary");
     let world = FullWorld::on_directories(&binary, 3, SEED, &NodeOptions::default())
@@ -187,7 +202,7 @@ async fn queue_survives_kills_and_restarts() {
     let options = RunOptions {
         seed: SEED,
         length: Duration::from_secs(30),
-        faults: vec![FaultKind::KillAll, FaultKind::RollingRestart],
+        faults,
         workloads: vec![Workload::Queues],
         rate: 100,
     };

@@ -4,6 +4,8 @@
   consume ADDRESSES TOPIC PROTOCOL  null -> {"records": [[partition, offset, value], ...], "rebalanced": [partition, ...]}
   transact ADDRESSES TOPIC ID       {"init": timeout_ms}, {"records": [[partition, value], ...], "offset": n} or {"commit": bool}
                                     -> null or error
+  share ADDRESSES TOPIC GROUP       null -> [{"partition", "offset", "key", "value", "attempt"}, ...], as soon as there are records
+                                    ["accept", "release" or "reject" for each of them] -> [null or error, ...]
 """
 import functools
 import json
@@ -12,7 +14,14 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import (
+    AcknowledgeType,
+    Consumer,
+    KafkaException,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 
 STEP_TIMEOUT_S = 8
 
@@ -94,7 +103,29 @@ def transactor() -> Callable[[dict[str, Any]], str | None]:
     return respond
 
 
-answer = {"produce": producer, "consume": consumer, "transact": transactor}[role]()
+def share_consumer() -> Callable[[list[str] | None], list[Any]]:
+    client = ShareConsumer({**cluster, "group.id": option, "share.acknowledgement.mode": "explicit", "max.poll.records": 10})
+    client.subscribe([topic])
+    held: list[Any] = []
+
+    def receive() -> list[dict[str, Any]]:
+        held.clear()
+        # A fetch outlasts the poll that has sent it, so all these polls are one operation.
+        while not held:
+            held.extend(client.poll(0.5))
+        return [{"partition": record.partition(), "offset": record.offset(), "key": record.key().decode(errors="replace"),
+                 "value": record.value().decode(errors="replace"), "attempt": record.delivery_count()} for record in held]
+
+    def acknowledge(actions: list[str]) -> list[str | None]:
+        for record, action in zip(held, actions, strict=True):
+            client.acknowledge(record, AcknowledgeType[action.upper()])
+        errors = {place.partition: str(error) if error else None for place, error in client.commit_sync(STEP_TIMEOUT_S).items()}
+        return [errors.get(record.partition(), "no result") for record in held]
+
+    return lambda actions: acknowledge(actions) if actions else receive()
+
+
+answer = {"produce": producer, "consume": consumer, "transact": transactor, "share": share_consumer}[role]()
 print("null", flush=True)
 for line in sys.stdin:
     print(json.dumps(answer(json.loads(line))), flush=True)

@@ -26,7 +26,7 @@ use crate::payload::{decode, encode};
 use crate::recorder::ProcessLog;
 
 const PROGRAM: &str = include_str!("kafka.py");
-pub(super) const NEEDS_PYTHON: &str = "this workload needs the Python package confluent-kafka: use `make chaos-kafka` or `make chaos-transactions`";
+pub(super) const NEEDS_PYTHON: &str = "this workload needs the Python package confluent-kafka: use `make chaos-kafka`, `make chaos-queues` or `make chaos-transactions`";
 /// The timeouts of the producers, in milliseconds. With the short one, many outcomes are unknown, and new epochs begin.
 const PRODUCERS: [&str; 3] = ["1000", "20000", "20000"];
 /// Records for each of the partitions.
@@ -34,7 +34,7 @@ const BATCH: u32 = 16;
 const MEMBERS: [&str; 4] = ["classic", "classic", "consumer", "consumer"];
 /// On average, a member is killed after one in this many polls.
 const CRASH_ONE_IN: u32 = 600;
-const RETRY_DELAY: Duration = Duration::from_millis(200);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// A client process. It is killed when this is dropped.
 pub(super) struct Program {

@@ -20,6 +20,7 @@ pub(crate) mod queues;
 mod scheduled;
 mod seen;
 pub(crate) mod services;
+mod share_groups;
 mod stream;
 mod subscriptions;
 mod tail;
@@ -82,8 +83,10 @@ pub enum Workload {
     KafkaTransactions,
     /// Writers that race with conditional appends.
     Conditional,
-    /// A queue with workers that settle, renew and abandon its messages.
+    /// A queue with workers that settle, defer, renew and abandon its messages.
     Queues,
+    /// The same kind of queue, with share consumers of librdkafka.
+    ShareGroups,
 }
 
 /// The error for a string that is not the name of a workload.
@@ -107,6 +110,7 @@ impl Workload {
             Self::KafkaTransactions,
             Self::Conditional,
             Self::Queues,
+            Self::ShareGroups,
         ];
         let mut workloads = Self::all();
         workloads.retain(|workload| !optional.contains(workload));
@@ -135,6 +139,7 @@ impl Workload {
             Self::KafkaTransactions => "kafka-transactions",
             Self::Conditional => "conditional",
             Self::Queues => "queues",
+            Self::ShareGroups => "share-groups",
         }
     }
 
@@ -144,7 +149,7 @@ impl Workload {
             Self::Assigned | Self::Idempotent | Self::Kafka => 40,
             Self::Groups | Self::Compacted | Self::Transactions | Self::KafkaTransactions => 14,
             Self::Jobs | Self::Tail | Self::Services | Self::Conditional => 5,
-            Self::Subscriptions | Self::Queues => 3,
+            Self::Subscriptions | Self::Queues | Self::ShareGroups => 3,
             Self::Scheduled | Self::Capture => 2,
             Self::Http => 1,
             // These workloads have their own pace.
@@ -166,7 +171,7 @@ impl Workload {
 
     const fn partitions(self) -> u32 {
         match self {
-            Self::Assigned | Self::Subscriptions | Self::Queues => 4,
+            Self::Assigned | Self::Subscriptions | Self::Queues | Self::ShareGroups => 4,
             Self::Idempotent | Self::Groups | Self::Kafka => 6,
             Self::Pipelined => 3,
             Self::Jobs | Self::Http | Self::Tail | Self::Compacted => 2,
@@ -219,6 +224,7 @@ pub(crate) async fn start(
             Workload::Scheduled => scheduled::start(&context, processes).await?,
             Workload::Subscriptions => subscriptions::start(&context, processes).await?,
             Workload::Queues => queues::start(&context, processes).await?,
+            Workload::ShareGroups => share_groups::start(&context, processes).await?,
             Workload::Capture => capture::start(&context, processes).await?,
             Workload::Services => services::start(&context, processes).await?,
             Workload::Kafka => kafka::start(&context, processes).await?,

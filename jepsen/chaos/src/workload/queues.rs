@@ -1,10 +1,11 @@
-//! A queue that keeps the order of each key, with workers that accept, release, reject, renew and abandon its messages.
+//! A queue that keeps the order of each key, with workers that accept, release, reject, defer, renew and abandon its
+//! messages.
 
 use std::time::Duration;
 
 use flotilla_checker::history::{
-    ClientKind, Delivery, Lease, Nanos, Offset, Receive, Settle, SettleAction, SettleOutcome,
-    TopicPartition,
+    ClientKind, Delivery, Lease, Nanos, Offset, Receive, RecordValue, Settle, SettleAction,
+    SettleOutcome, TopicPartition,
 };
 use flotilla_client::admin::{NewSubscription, SubscriptionStart};
 use flotilla_client::{
@@ -24,14 +25,15 @@ use super::subscriptions::observe_owner;
 use crate::payload::decode;
 use crate::recorder::ProcessLog;
 
-pub(crate) const QUEUE: &str = "tasks";
 const PRODUCERS: u32 = 2;
 const BATCH: u32 = 5;
 const KEYS_PER_PARTITION: u64 = 32;
 /// Records per second. The workers cannot catch up after the faults at a higher rate.
 const RATE_MAX: u32 = 200;
 const WORKERS: u32 = 8;
-const LEASE: Duration = Duration::from_secs(2);
+pub(super) const LEASE: Duration = Duration::from_secs(2);
+pub(super) const ATTEMPTS_MAX: u32 = 4;
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(1_200);
 const RECEIVE_INTERVAL: Duration = Duration::from_millis(20);
 /// One in this many values is always rejected.
 const POISON_ONE_IN: u64 = 50;
@@ -41,13 +43,30 @@ pub(super) async fn start(
     context: &WorkloadContext,
     processes: &mut JoinSet<()>,
 ) -> anyhow::Result<()> {
-    let topic = context.topic(Workload::Queues.name())?;
-    let mut queue = NewSubscription::queue(WorkName::parse(QUEUE)?, topic.name.clone());
+    let queue = start_queue(Workload::Queues, context, processes).await?;
+    start_workers(&queue, context, context.stop(), processes)
+}
+
+/// The name of a workload's queue, and of its share group.
+pub(crate) fn name(workload: Workload) -> anyhow::Result<WorkName> {
+    Ok(WorkName::parse(&format!("{workload}-tasks"))?)
+}
+
+/// Creates the queue, and starts its producers.
+pub(super) async fn start_queue(
+    workload: Workload,
+    context: &WorkloadContext,
+    processes: &mut JoinSet<()>,
+) -> anyhow::Result<WorkName> {
+    let topic = context.topic(workload.name())?;
+    let name = name(workload)?;
+    let mut queue = NewSubscription::queue(name.clone(), topic.name.clone());
     queue.start = SubscriptionStart::Earliest;
     let config = [
         ("ordering", "key"),
         ("attempt_timeout_ms", &LEASE.as_millis().to_string()),
-        ("max_attempts", "4"),
+        ("max_attempts", &ATTEMPTS_MAX.to_string()),
+        ("share_group", name.as_str()),
         ("backoff_min_ms", "50"),
         ("backoff_max_ms", "500"),
     ];
@@ -59,7 +78,7 @@ pub(super) async fn start(
         .admin()
         .create_subscription(queue)
         .await?;
-    processes.spawn(observe_owner(context.clone(), WorkName::parse(QUEUE)?));
+    processes.spawn(observe_owner(context.clone(), name.clone()));
     let rate = context.rate().min(RATE_MAX);
     for _ in 0..PRODUCERS {
         let appender = Appender::new(context, topic.clone(), RequestTimeouts::Usual)?;
@@ -67,10 +86,11 @@ pub(super) async fn start(
         let pace = Pace::of_rate(rate, PRODUCERS, BATCH, context.stop());
         processes.spawn(appender.run(context.clone(), pace, BATCH));
     }
-    start_workers(context, context.stop(), processes)
+    Ok(name)
 }
 
 pub(crate) fn start_workers(
+    name: &WorkName,
     context: &WorkloadContext,
     stop: &CancellationToken,
     processes: &mut JoinSet<()>,
@@ -78,7 +98,8 @@ pub(crate) fn start_workers(
     for _ in 0..WORKERS {
         let log = context.process(ClientKind::Native);
         let worker = Worker {
-            queue: context.client()?.queue(WorkName::parse(QUEUE)?),
+            queue: context.client()?.queue(name.clone()),
+            name: name.clone(),
             rng: context.rng(&log),
             log,
         };
@@ -89,6 +110,7 @@ pub(crate) fn start_workers(
 
 struct Worker {
     queue: Queue,
+    name: WorkName,
     log: ProcessLog,
     rng: StdRng,
 }
@@ -103,16 +125,18 @@ impl Worker {
             match self.rng.random_range(0..200) {
                 // The worker is killed.
                 0..2 => continue,
-                // The settlements race with the expiry.
+                // The settlements race with the expiry, and with the next lease.
                 2 => sleep(LEASE.mul_f64(self.rng.random_range(0.9..1.2))).await,
-                // The work takes longer than one lease.
+                // The work takes up to three leases.
                 3..5 => {
-                    sleep(LEASE.mul_f64(0.6)).await;
-                    let renewals = messages
-                        .iter()
-                        .map(|message| (SettleAction::Renew, message.renew()));
-                    self.settle(renewals.collect()).await;
-                    sleep(LEASE.mul_f64(0.6)).await;
+                    for _ in 0..self.rng.random_range(1..5) {
+                        sleep(RENEWAL_INTERVAL).await;
+                        let renewals = messages
+                            .iter()
+                            .map(|message| (SettleAction::Renew, message.renew()));
+                        self.settle(renewals.collect()).await;
+                    }
+                    sleep(RENEWAL_INTERVAL).await;
                 }
                 _ => {}
             }
@@ -135,7 +159,7 @@ impl Worker {
                 let leases = received
                     .messages
                     .iter()
-                    .map(|message| lease(message, received.lease));
+                    .map(|message| lease(&self.name, message, received.lease));
                 pending.ok(leases.collect());
                 received.messages
             }
@@ -148,13 +172,17 @@ impl Worker {
 
     fn decide(&mut self, message: &LeasedMessage) -> (SettleAction, Settlement) {
         let value = message.record.value.as_deref().and_then(decode);
-        if value.is_none_or(|value| value.counter().is_multiple_of(POISON_ONE_IN)) {
+        if is_poison(value) {
             return (SettleAction::Reject, message.reject().because("poison"));
         }
         let delay = Duration::from_millis(self.rng.random_range(0..500));
         match self.rng.random_range(0..20) {
             0 => (SettleAction::Release, message.release()),
             1 => (SettleAction::Release, message.release().after(delay)),
+            2 => (
+                SettleAction::Defer,
+                Settlement::defer(&message.receipt).after(delay),
+            ),
             _ => (SettleAction::Accept, message.accept()),
         }
     }
@@ -187,11 +215,19 @@ impl Worker {
     }
 }
 
-fn lease(message: &LeasedMessage, duration: Duration) -> Lease {
+pub(super) fn is_poison(value: Option<RecordValue>) -> bool {
+    value.is_none_or(|value| value.counter().is_multiple_of(POISON_ONE_IN))
+}
+
+pub(super) fn nanos(duration: Duration) -> Nanos {
+    Nanos::new(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
+}
+
+fn lease(queue: &WorkName, message: &LeasedMessage, duration: Duration) -> Lease {
     let record = &message.record;
     Lease {
         message: Delivery {
-            subscription: QUEUE.to_owned(),
+            subscription: queue.to_string(),
             partition: TopicPartition::new(record.topic.as_str(), record.partition.get()),
             offset: Offset::new(record.offset.get()),
             value: record.value.as_deref().and_then(decode),
@@ -202,6 +238,7 @@ fn lease(message: &LeasedMessage, duration: Duration) -> Lease {
             .as_deref()
             .map(|key| String::from_utf8_lossy(key).into_owned()),
         receipt: message.receipt.clone(),
-        duration: Nanos::new(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)),
+        duration: nanos(duration),
+        is_last_attempt: message.attempt >= ATTEMPTS_MAX,
     }
 }

@@ -44,6 +44,12 @@ pub(super) fn coverage(view: &View<'_>) -> Coverage {
         coverage.accepted_deliveries += accepted.sum::<usize>();
         coverage.repeated_deliveries += subscription.repeated();
         coverage.consumed_records += subscription.leases.len();
+        coverage.jobs += subscription.runs_by_job().len();
+        coverage.runs += subscription.leases.len();
+        for lease in &subscription.leases {
+            let is_disturbed = view.disturbances.overlap(lease.asked_at, lease.received_at);
+            coverage.undisturbed_runs += usize::from(!is_disturbed);
+        }
         let letters = subscription
             .result
             .map(|(_, _, result)| result.dead_letters.len());

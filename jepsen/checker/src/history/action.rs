@@ -65,6 +65,8 @@ pub enum Action {
     },
     /// Event: the client was replaced with a new one, and its positions were lost.
     Crash,
+    /// Event: the injection of a fault begins. It can take seconds, and can fail.
+    Injecting,
     /// Event: a fault was injected. The harness chooses the name, such as `leader-killed`.
     Fault {
         name: String,
@@ -111,6 +113,7 @@ impl Action {
             | Self::RecordsDeleted { .. }
             | Self::Compacted { .. }
             | Self::Crash
+            | Self::Injecting
             | Self::Fault { .. }
             | Self::Healed
             | Self::Upgraded => return None,

@@ -19,6 +19,9 @@ pub struct Lease {
     pub receipt: String,
     /// How long the lease lasts, unless it is renewed.
     pub duration: Nanos,
+    /// Whether the message becomes a dead letter if this attempt fails.
+    #[serde(default)]
+    pub is_last_attempt: bool,
 }
 
 /// Ends or renews one lease. The settlements of one request are separate operations.
@@ -36,12 +39,13 @@ pub enum SettleAction {
     Release,
     Reject,
     Renew,
+    Defer,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SettleOutcome {
-    /// The lease was valid.
+    /// The lease was valid, or no other worker has had the message since it ended.
     Settled,
     /// The message was finished before, possibly by an earlier attempt of this call.
     AlreadyFinished,

@@ -24,6 +24,12 @@ pub struct Coverage {
     /// The part of them that the endpoint had already accepted.
     pub repeated_deliveries: usize,
     pub dead_letters: usize,
+    /// Messages of queues that a worker has received.
+    pub jobs: usize,
+    /// How often workers have received them.
+    pub runs: usize,
+    /// The runs that began while no fault had an effect.
+    pub undisturbed_runs: usize,
     /// `None` if no scheduled message was published.
     pub scheduled: Option<Lateness>,
     /// Events in the topics of captured tables.
@@ -50,6 +56,13 @@ impl fmt::Display for Coverage {
             write!(
                 f,
                 ", {accepted} delivered ({repeated} repeated, {letters} dead letters)"
+            )?;
+        }
+        if self.jobs > 0 {
+            write!(
+                f,
+                ", {} runs of {} jobs ({} without a fault)",
+                self.runs, self.jobs, self.undisturbed_runs
             )?;
         }
         if let Some(scheduled) = &self.scheduled {

@@ -32,6 +32,8 @@ pub enum Property {
     InventedDelivery,
     InventedRead,
     KeyOrder,
+    LastAttempt,
+    LostAttempt,
     LostChange,
     LostDelivery,
     LostTransaction,
@@ -49,6 +51,7 @@ pub enum Property {
     Recovery,
     RepeatedChange,
     RepeatedDelivery,
+    RepeatedRun,
     ReplicaEquality,
     ReturnedMessage,
     ScheduledEarly,
@@ -61,7 +64,7 @@ pub enum Property {
 }
 
 impl Property {
-    pub const ALL: [Self; 51] = [
+    pub const ALL: [Self; 54] = [
         Self::AbortedRead,
         Self::CanceledMessage,
         Self::CapturedRows,
@@ -87,6 +90,8 @@ impl Property {
         Self::InventedDelivery,
         Self::InventedRead,
         Self::KeyOrder,
+        Self::LastAttempt,
+        Self::LostAttempt,
         Self::LostChange,
         Self::LostDelivery,
         Self::LostTransaction,
@@ -104,6 +109,7 @@ impl Property {
         Self::Recovery,
         Self::RepeatedChange,
         Self::RepeatedDelivery,
+        Self::RepeatedRun,
         Self::ReplicaEquality,
         Self::ReturnedMessage,
         Self::ScheduledEarly,
@@ -143,6 +149,8 @@ impl Property {
             Self::InventedDelivery => "invented-delivery",
             Self::InventedRead => "invented-read",
             Self::KeyOrder => "key-order",
+            Self::LastAttempt => "last-attempt",
+            Self::LostAttempt => "lost-attempt",
             Self::LostChange => "lost-change",
             Self::LostDelivery => "lost-delivery",
             Self::LostTransaction => "lost-transaction",
@@ -160,6 +168,7 @@ impl Property {
             Self::Recovery => "recovery",
             Self::RepeatedChange => "repeated-change",
             Self::RepeatedDelivery => "repeated-delivery",
+            Self::RepeatedRun => "repeated-run",
             Self::ReplicaEquality => "replica-equality",
             Self::ReturnedMessage => "returned-message",
             Self::ScheduledEarly => "scheduled-early",

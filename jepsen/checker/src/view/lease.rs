@@ -5,23 +5,36 @@
 //! 1. The invocation of the receive.
 //! 2. The invocation of a settlement that took effect.
 //! 3. Its earliest possible expiry, or the first attempt to end it if that is earlier. This counts only if the queue was
-//!    seen with the same owner before and afterwards.
+//!    seen with the same owner before and afterwards, and not for Kafka's clients, whose leases end with a connection.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::{SubscriptionView, View};
 use crate::history::{
-    Action, Call, FencingToken, Lease, Nanos, Operation, Settle, SettleAction, SettleOutcome,
+    Action, Call, ClientKind, Lease, Nanos, Operation, Settle, SettleAction, SettleOutcome,
 };
 
 pub(crate) struct LeaseView<'a> {
     pub(crate) lease: &'a Lease,
     pub(crate) operation: usize,
+    pub(crate) asked_at: Nanos,
     pub(crate) received_at: Nanos,
     /// The lease did not end before this time.
     pub(crate) valid_until: Nanos,
     /// When an acceptance or a rejection with its receipt was confirmed, and in which operation.
     pub(crate) confirmed: Option<(Nanos, usize)>,
+    /// `None` if the worker has abandoned the message.
+    pub(crate) ending: Option<Ending>,
+}
+
+/// The first attempt of a worker to end a lease.
+#[derive(Clone, Copy)]
+pub(crate) struct Ending {
+    pub(crate) action: SettleAction,
+    pub(crate) operation: usize,
+    /// Whether this call and all renewals before it were sent well within the lease, as the worker sees it.
+    pub(crate) is_in_time: bool,
+    pub(crate) response: Option<(Nanos, SettleOutcome)>,
 }
 
 /// The index of the operation, its invocation and its call.
@@ -56,16 +69,21 @@ pub(super) fn gather<'a>(
             continue;
         };
         for lease in leases {
+            let mut settlements = settlements
+                .remove(lease.receipt.as_str())
+                .unwrap_or_default();
+            settlements.sort_by_key(|(_, invoked_at, _)| *invoked_at);
             let view = LeaseView {
                 lease,
                 operation: index,
+                asked_at: operation.invoked_at,
                 received_at,
                 valid_until: operation.invoked_at,
                 confirmed: None,
+                ending: ending(lease, received_at, &settlements),
             };
             let queue = queues.entry(&lease.message.subscription).or_default();
-            let settlements = settlements.remove(lease.receipt.as_str());
-            add(queue, view, &settlements.unwrap_or_default());
+            add(queue, view, operation.client, &settlements);
         }
     }
     for queue in queues.values_mut() {
@@ -76,11 +94,11 @@ pub(super) fn gather<'a>(
 fn add<'a>(
     queue: &mut SubscriptionView<'a>,
     mut view: LeaseView<'a>,
+    client: ClientKind,
     settlements: &[Settlement<'_>],
 ) {
     let message = &view.lease.message;
-    let asked_at = view.valid_until;
-    let mut earliest_end = asked_at.saturating_add(view.lease.duration);
+    let mut earliest_end = view.asked_at.saturating_add(view.lease.duration);
     for &(index, invoked_at, call) in settlements {
         let action = call.request.action;
         if action != SettleAction::Renew {
@@ -103,16 +121,29 @@ fn add<'a>(
             queue.accepted.insert(place, vec![index]);
         }
     }
-    if has_one_owner(&queue.owner_at, asked_at, earliest_end) {
+    if client != ClientKind::Kafka && queue.has_one_owner(view.asked_at, earliest_end) {
         view.valid_until = view.valid_until.max(earliest_end);
     }
     queue.requests.push((view.operation, message));
     queue.leases.push(view);
 }
 
-fn has_one_owner(owner_at: &BTreeMap<Nanos, FencingToken>, start: Nanos, end: Nanos) -> bool {
-    let before = owner_at.range(..start).next_back();
-    // An owner is recorded some time after it was read, so only the second one was certainly read after `end`.
-    let after = owner_at.range(end..).nth(1);
-    matches!((before, after), (Some((_, before)), Some((_, after))) if before == after)
+fn ending(lease: &Lease, received_at: Nanos, settlements: &[Settlement<'_>]) -> Option<Ending> {
+    // The rest of a lease is for the way to the worker and back.
+    let allowed = Nanos::new(lease.duration.get() / 4 * 3);
+    let mut previous_at = received_at;
+    let mut is_in_time = true;
+    for &(operation, invoked_at, call) in settlements {
+        is_in_time &= invoked_at <= previous_at.saturating_add(allowed);
+        previous_at = invoked_at;
+        if call.request.action != SettleAction::Renew {
+            return Some(Ending {
+                action: call.request.action,
+                operation,
+                is_in_time,
+                response: call.outcome.ok().map(|(at, outcome)| (at, *outcome)),
+            });
+        }
+    }
+    None
 }

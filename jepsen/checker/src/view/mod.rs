@@ -12,6 +12,7 @@ mod attempt;
 mod capture;
 mod compaction;
 mod compile;
+mod disturbances;
 mod final_log;
 mod group_partition;
 mod lease;
@@ -27,9 +28,10 @@ use std::collections::{BTreeMap, HashMap};
 
 pub(crate) use attempt::{Attempt, Fate};
 pub(crate) use capture::{CaptureView, CapturedRow};
+pub(crate) use disturbances::Disturbances;
 pub(crate) use final_log::FinalLog;
 pub(crate) use group_partition::{CommitTry, CommittedRead, GroupPartition};
-pub(crate) use lease::LeaseView;
+pub(crate) use lease::{Ending, LeaseView};
 pub(crate) use log_entry::{LogEntry, Sighting, SightingSource};
 pub(crate) use partition::PartitionView;
 pub(crate) use poll_step::{Poll, PollStep, StepAnomaly};
@@ -55,6 +57,7 @@ pub(crate) struct View<'a> {
     /// By topic.
     pub(crate) captures: BTreeMap<&'a str, CaptureView<'a>>,
     pub(crate) transactions: TransactionsView<'a>,
+    pub(crate) disturbances: Disturbances,
     places: HashMap<&'a TopicPartition, usize>,
 }
 
@@ -68,6 +71,7 @@ impl<'a> View<'a> {
         let mut view = Self {
             operations,
             contract,
+            disturbances: Disturbances::new(by_invocation.iter().map(|index| &operations[*index])),
             by_invocation,
             places: names.zip(0..).collect(),
             partitions,

@@ -24,7 +24,26 @@ pub(crate) struct SubscriptionView<'a> {
     pub(crate) result: Option<(usize, &'a FinalDeliveries, &'a DeliveryResult)>,
 }
 
-impl SubscriptionView<'_> {
+impl<'a> SubscriptionView<'a> {
+    /// The leases of each message, in the order in which they were received.
+    pub(crate) fn runs_by_job(&self) -> Vec<Vec<&LeaseView<'a>>> {
+        let mut jobs: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for lease in &self.leases {
+            let message = &lease.lease.message;
+            let place = (&message.partition, message.offset);
+            jobs.entry(place).or_default().push(lease);
+        }
+        jobs.into_values().collect()
+    }
+
+    /// Whether the same owner was seen before `start` and after `end`.
+    pub(crate) fn has_one_owner(&self, start: Nanos, end: Nanos) -> bool {
+        let before = self.owner_at.range(..start).next_back();
+        // An owner is recorded some time after it was read, so only the second one was certainly read after `end`.
+        let after = self.owner_at.range(end..).nth(1);
+        matches!((before, after), (Some((_, before)), Some((_, after))) if before == after)
+    }
+
     /// Number of accepted deliveries of messages that the endpoint had already accepted.
     pub(crate) fn repeated(&self) -> usize {
         self.accepted.values().map(|times| times.len() - 1).sum()

@@ -1,6 +1,8 @@
 //! **overlapping-leases.** No two leases of one message, or of one key, are valid at the same time.
 //!
-//! Source: a message is leased to one worker until it is settled, the lease expires or the node that delivers fails.
+//! Source: a message is leased to one worker until it is settled, the lease expires or the node that delivers fails. A late
+//! settlement takes effect only if no other worker has had the message, but a new owner cannot know of a lease that was lost
+//! with the previous one.
 
 use std::collections::HashMap;
 
@@ -27,7 +29,11 @@ impl Checker for OverlappingLeases {
                 let Some(earlier) = longest.insert(group, lease) else {
                     continue;
                 };
-                if lease.received_at < earlier.valid_until
+                let may_be_lost = message.offset == earlier.lease.message.offset
+                    && lease.valid_until < earlier.valid_until
+                    && !queue.has_one_owner(lease.valid_until, earlier.valid_until);
+                if !may_be_lost
+                    && lease.received_at < earlier.valid_until
                     && earlier.received_at < lease.valid_until
                 {
                     let what = || {
