@@ -12,12 +12,9 @@ READER_SECONDS = 45
 QUOTA_SECONDS = 10
 # A scheduled message that was published this shortly before a restore of the cluster can be published again.
 RESTORE_SECONDS = 15
-# While a node is down, a scheduled message can be published this much after its time.
-LATE_SECONDS = 10
 
 DELETED = "topic deleted"
 RESTORED = "topic deleted and restored"
-DELETING = "topic is being deleted"
 CLUSTER_RESTORED = "cluster restored"
 
 
@@ -64,8 +61,6 @@ def missing(history: History) -> Iterator[Missing]:
                 excuse = "failed scheduled message"
             else:
                 excuse = next((one.reason for one in history.removals if excuses(history, one, message, source)), None)
-            if excuse is None and was_due_during_deletion(history, message):
-                excuse = "published during a deletion"
             yield Missing(message, source, reader, excuse)
 
 
@@ -73,13 +68,6 @@ def was_due_without_topic(history: History, message: Message) -> bool:
     topic = history.incarnations[message.incarnation].topic
     is_deleted = any(one.reason == DELETED and one.incarnation == message.incarnation for one in history.removals)
     return is_deleted or any(one.reason == RESTORED and one.subject == topic and message.earliest <= one.end for one in history.delays)
-
-
-def was_due_during_deletion(history: History, message: Message) -> bool:
-    """A restore lacks what is written after the point that the deletion has waited for. Only the scheduler writes then."""
-    topic = history.incarnations[message.incarnation].topic
-    deletions = (one for one in history.delays if one.reason == DELETING and one.subject == topic)
-    return message.kind == "scheduled" and any(one.start - LATE_SECONDS <= message.earliest <= one.end for one in deletions)
 
 
 def excuses(history: History, removal: Removal, message: Message, source: Source) -> bool:

@@ -1,7 +1,7 @@
 """Plants violations in a correct history. The checker must find each of them."""
 import unittest
 
-from .checker import CLUSTER_RESTORED, DELETED, DELETING, excused, violations
+from .checker import CLUSTER_RESTORED, DELETED, RESTORED, excused, violations
 from .history import (
     ADMINISTRATOR,
     History,
@@ -90,13 +90,9 @@ class CheckerTest(unittest.TestCase):
         self.history.removals = []
         self.expect("lost")
 
-    def test_deletion_excuses_only_scheduled_messages_that_were_due_meanwhile(self) -> None:
-        self.history.delays = [Period(DELETING, "red.orders", 300, 302)]
+    def test_restored_topic_must_have_what_was_published_during_its_deletion(self) -> None:
+        self.history.delays = [Period(RESTORED, "red.orders", 300, 302)]
         self.send("racing", "scheduled", time=301)
-        self.expect()
-        self.send("racing", "scheduled", time=303)
-        self.expect("lost")
-        self.send("racing", time=301)
         self.expect("lost")
 
     def test_failed_message_of_a_deleted_topic_is_private(self) -> None:

@@ -3,7 +3,7 @@ import random
 import time
 from collections.abc import Callable
 
-from .checker import DELETED, DELETING, RESTORED
+from .checker import DELETED, RESTORED
 from .disasters import wait_for_next_point
 from .history import ADMINISTRATOR
 from .world import PASSED, TEAMS, Topic, World, period
@@ -46,10 +46,9 @@ def recreate_service(world: World, chance: random.Random) -> str:
 def restore_topic(world: World, chance: random.Random) -> str:
     topic = choose(world, chance, "orders", "state", "log", "events", "on")
     with period(world.history.delays, RESTORED, topic.name), world.closed(topic):
-        # While leaders are elected, a deletion does not wait for the archive long enough.
+        # While leaders are elected, a deletion can be refused, and its repetition would give up the last records.
         wait_for_next_point(world.admin)
-        with period(world.history.delays, DELETING, topic.name):
-            world.delete(topic)
+        world.delete(topic)
         time.sleep(chance.uniform(0, 4))
         world.nodes.command(ADMINISTRATOR, "restore", "--from", world.nodes.archive, "--topic", topic.name)
     return topic.name
