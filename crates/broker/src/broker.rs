@@ -12,14 +12,16 @@ use flotilla_protocol::{ApiError, HISTORY_PERIOD, history_topic, scheduled_topic
 use flotilla_quota::Account;
 use flotilla_state::metadata::{ArchiveStanding, Topic};
 use flotilla_types::limits::RECORD_BYTES_MAX;
-use flotilla_types::{CallerCredentials, ErrorCode, NodeId, Principal, RaftGroupId, Timestamp};
+use flotilla_types::{
+    CallerCredentials, ErrorCode, NodeId, Principal, RaftGroupId, Timestamp, TopicName,
+};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use crate::api::cluster::{NodeReporter, confirmed_metadata_leader};
-use crate::api::{Api, services, transactions};
+use crate::api::{Api, backups, services, transactions};
 use crate::controllers::{
     audit_writer, clocks, compaction, coordinators, format_level, joining, kafka_address,
     leader_balance, metadata_members, moves, open_transactions, reconcile, retention,
@@ -243,6 +245,12 @@ impl Broker {
         move || node.state().has_defaults_of_level_3()
     }
 
+    /// Tells the current number of partitions of a topic.
+    pub fn partition_counts(&self) -> impl Fn(&TopicName) -> Option<u32> + Send + Sync + use<> {
+        let state = self.node.watch_state();
+        move |name: &TopicName| state.borrow().topic_named(name).map(Topic::partition_count)
+    }
+
     /// The number of partitions of the topic with scheduled messages. 0 until the first message is scheduled.
     pub fn watch_schedule(&self) -> watch::Receiver<u32> {
         let mut state = self.node.watch_state();
@@ -312,6 +320,18 @@ impl Broker {
     /// Becomes `Some` after a failure that requires the node to stop.
     pub fn failure(&self) -> watch::Receiver<Option<String>> {
         self.node.failure()
+    }
+
+    /// Lets other nodes that stop know that they cannot count on this one.
+    pub fn announce_stop(&self) {
+        if let Some(archive) = &self.node.archive {
+            archive.last_stop.is_stopping.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// After [`Self::announce_stop`]: if no majority remains, closes all nodes for records and waits for a recovery point.
+    pub async fn save_last_point(&self) {
+        Box::pin(backups::save_last_point(&self.api.backups)).await;
     }
 
     /// Stops accepting produce requests, completes those in progress within the configured timeout, and ends

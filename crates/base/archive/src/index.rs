@@ -6,15 +6,20 @@ use bytes::Bytes;
 use flotilla_protocol::internal::v1::IndexPage;
 use flotilla_protocol::v1::PartitionCut;
 use flotilla_types::{PartitionId, PartitionIndex, TopicId};
+use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use futures::{StreamExt, TryStreamExt};
 
 use crate::blob::{INDEX, NewObject};
-use crate::{ArchiveError, ArchiveStore, Extent, Point, SavedPartition, read_blob};
+use crate::{
+    ArchiveError, ArchiveStore, ArchivedBatch, Extent, Point, SavedPartition, read_blob,
+    read_extent,
+};
 
 /// A partition with more extents in its own objects moves them to a page.
 const INLINE_EXTENTS_MAX: usize = if cfg!(test) { 2 } else { 16 };
 const PAGE_EXTENTS_MAX: usize = if cfg!(test) { 4 } else { 1_024 };
+/// Number of extents of a partition that are downloaded at the same time.
+const EXTENTS_AHEAD: usize = 3;
 
 /// An index that is changed for the point with this number.
 #[derive(Clone)]
@@ -183,16 +188,33 @@ pub(crate) fn stable_end(cut: &PartitionCut) -> u64 {
     firsts.fold(cut.end_offset, u64::min)
 }
 
-/// All extents of an index, with those of its pages instead of the pages.
-pub fn extents<'a>(
+/// Reads the extents of an index in order. An extent or a page that is not wanted has no batches, and a lost page stands for all
+/// its extents.
+pub(crate) fn read_extents<'a>(
     store: &'a ArchiveStore,
     index: &'a [Extent],
-) -> BoxStream<'a, Result<Extent, ArchiveError>> {
-    let expanded = stream::iter(index).then(|entry| expand(store, entry));
-    expanded
-        .map_ok(|extents| stream::iter(extents).map(Ok))
-        .try_flatten()
-        .boxed()
+    is_wanted: impl Fn(&Extent) -> bool + Copy + Send + Sync + 'a,
+) -> BoxStream<'a, (Extent, Result<Vec<ArchivedBatch>, ArchiveError>)> {
+    let expanded = stream::iter(index).then(move |entry| async move {
+        if !is_wanted(entry) {
+            return vec![(entry.clone(), None)];
+        }
+        match expand(store, entry).await {
+            Ok(extents) => extents.into_iter().map(|extent| (extent, None)).collect(),
+            Err(error) => vec![(entry.clone(), Some(error))],
+        }
+    });
+    let reads = expanded
+        .flat_map(stream::iter)
+        .map(move |(extent, page_error)| async move {
+            let batches = match page_error {
+                Some(error) => Err(error),
+                None if is_wanted(&extent) => read_extent(store, &extent).await,
+                None => Ok(Vec::new()),
+            };
+            (extent, batches)
+        });
+    reads.buffered(EXTENTS_AHEAD).boxed()
 }
 
 pub(crate) const fn is_page(entry: &Extent) -> bool {

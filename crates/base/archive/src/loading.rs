@@ -3,16 +3,17 @@
 use bytes::Bytes;
 use flotilla_protocol::limits::IMAGE_PART_BYTES_MAX;
 use flotilla_protocol::v1::{ImagePart, LoadPartitionRequest, PartitionCut, RestoredTopic};
+use flotilla_protocol::{InternalUse, schedule_progress_topic};
+use flotilla_types::{PartitionId, PartitionIndex, TopicId};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
-use crate::{
-    ArchiveError, ArchiveStore, ArchivedBatch, SavedTopic, extents, read_extent, saved_bytes,
-};
+use crate::checks::damage_of;
+use crate::index::read_extents;
+use crate::{ArchiveError, ArchiveStore, ArchivedBatch, Damage, SavedTopic, saved_bytes};
 
-/// Number of partitions that are loaded concurrently, and of the extents that each downloads in advance.
+/// Number of partitions that are loaded concurrently.
 const PARTITIONS_MAX: usize = 8;
-const EXTENTS_AHEAD: usize = 3;
 
 /// The cluster of a restore.
 pub trait Target: Sync {
@@ -27,10 +28,15 @@ pub trait Target: Sync {
 
     /// These records are restored.
     fn count(&self, topic: &SavedTopic, records: u64);
+
+    /// These records cannot be read. Returns whether the restore goes on without them.
+    fn skip(&self, damage: Damage) -> bool;
 }
 
 /// What is to be done for one topic.
 pub struct Load<'a> {
+    /// Its ID in the point.
+    pub id: u64,
     pub saved: &'a SavedTopic,
     pub hidden_topic: &'a str,
     /// Whether its records stay in the archive of the cluster.
@@ -110,15 +116,32 @@ async fn load_partition<T: Target>(
     } else if !saved.index.is_empty() {
         loaded_end = target.load(topic.saved, request(0)).await?;
         let present_end = loaded_end;
-        let reads = extents(store, &saved.index).map_ok(|extent| async move {
+        let id = PartitionId {
+            topic: TopicId::new(topic.id),
+            index: PartitionIndex::new(index as u32),
+        };
+        let mut reads = read_extents(store, &saved.index, move |extent| {
+            extent.end_offset > present_end
+        });
+        while let Some((mut extent, read)) = reads.next().await {
             if extent.end_offset <= present_end {
                 target.count(topic.saved, extent.record_count);
-                return Ok(Vec::new());
             }
-            read_extent(store, &extent).await
-        });
-        let mut reads = reads.try_buffered(EXTENTS_AHEAD).boxed();
-        while let Some(mut batches) = reads.try_next().await? {
+            let mut batches = match read {
+                Ok(batches) => batches,
+                Err(error) => {
+                    if is_journal(&topic.saved.name) {
+                        extent.end_offset = end.end_offset;
+                    }
+                    if !target.skip(damage_of(Some((id, &extent)), error.clone())?) {
+                        return Err(error.into());
+                    }
+                    if extent.end_offset == end.end_offset {
+                        break;
+                    }
+                    continue;
+                }
+            };
             let records = batches
                 .iter()
                 .map(|stored| stored.records_from(end.log_start));
@@ -148,4 +171,12 @@ async fn load_partition<T: Target>(
         ..request(loaded_end)
     };
     target.load(topic.saved, last).await.map(drop)
+}
+
+/// Each record of such a topic builds on those before it. A job can go on from an earlier state, but not from one with a gap.
+fn is_journal(topic: &str) -> bool {
+    matches!(
+        InternalUse::of(topic),
+        Some(InternalUse::Subscription(_) | InternalUse::Connector(_))
+    ) || topic == schedule_progress_topic().as_str()
 }

@@ -1,4 +1,5 @@
-//! Refuses writes while the cluster is a standby, hands over, or is retired.
+//! Refuses writes while the cluster is a standby, hands over, or is retired, and records while a last point is saved before a
+//! deletion or a stop.
 //!
 //! A write is checked twice: before it begins, and before it is acknowledged. So whatever a node acknowledges was committed before
 //! that node learned that the cluster is closed, and is in the final point.
@@ -8,7 +9,7 @@ use flotilla_state::metadata::{
     ArchiveStanding, KafkaAdminCommand, MetadataCommand, MetadataState, OWN_TOPICS, ReplicaCommand,
     RestoreCommand,
 };
-use flotilla_types::ErrorCode;
+use flotilla_types::{ErrorCode, TopicId};
 
 use crate::core::node::Node;
 
@@ -60,6 +61,44 @@ pub(crate) fn admit_acknowledgement(state: &MetadataState) -> Result<(), ApiErro
         return Ok(());
     }
     let message = "the cluster was closed during the request, so its successor may lack the change: check that there";
+    Err(ApiError::new(ErrorCode::ResultUnknown, message))
+}
+
+/// For records that are about to be appended.
+pub(crate) fn admit_records(
+    node: &Node,
+    state: &MetadataState,
+    topic: TopicId,
+) -> Result<(), ApiError> {
+    let message = if state.archive_info().is_closed(topic) {
+        "the topic is being deleted: retry the request"
+    } else if node
+        .archive
+        .as_ref()
+        .is_some_and(|archive| !archive.last_stop.accepts_records())
+    {
+        "the cluster is stopping: retry the request"
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::new(ErrorCode::Overloaded, message))
+}
+
+/// For records that are committed.
+pub(crate) fn admit_stored_records(node: &Node, topic: TopicId) -> Result<(), ApiError> {
+    let state = node.state();
+    admit_acknowledgement(&state)?;
+    let message = if state.archive_info().is_closed(topic) {
+        "the deletion of the topic began during the request, so a restore may lack the records: check that there"
+    } else if node
+        .archive
+        .as_ref()
+        .is_some_and(|archive| !archive.last_stop.acknowledges_records())
+    {
+        "the cluster began to stop during the request: check whether it has the records when it runs again"
+    } else {
+        return Ok(());
+    };
     Err(ApiError::new(ErrorCode::ResultUnknown, message))
 }
 

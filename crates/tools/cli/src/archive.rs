@@ -154,6 +154,9 @@ fn print_status(archive: &ArchiveDescription, output: &mut Output) -> Result<(),
         ))?,
         Some(role) => output.line(format_args!("role: {}", role.as_str()))?,
     }
+    if let Some(step) = &archive.takeover {
+        output.line(format_args!("takeover: {step}"))?;
+    }
     let mut table = Table::new([
         "NODE",
         "ARCHIVED BYTES",

@@ -16,7 +16,7 @@ pub struct PromoteArgs {
     /// Do not wait to see that the primary has stopped writing. If it runs, it is retired, and its last writes are lost
     #[arg(long)]
     take_over: bool,
-    /// Go on although the last point is incomplete, or a key for secrets is missing
+    /// Go on although the last point is incomplete, objects are damaged, or a key for secrets is missing
     #[arg(long)]
     accept_problems: bool,
     #[command(flatten)]
@@ -52,6 +52,7 @@ pub(crate) async fn promote(
     output: &mut Output,
 ) -> Result<(), CommandError> {
     let backups = Backups::new(admin);
+    let mut shown_step = None;
     let done = loop {
         let response = backups
             .call(&request)
@@ -60,6 +61,7 @@ pub(crate) async fn promote(
         if response.is_done {
             break response;
         }
+        show_step(response.step, &mut shown_step, output);
         if output.can_show_progress(false) {
             output.progress(format_args!(
                 "promoting: {} records are restored",
@@ -68,19 +70,42 @@ pub(crate) async fn promote(
         }
     };
     output.clear_progress();
+    for loss in &done.losses {
+        output.note(format_args!("warning: the cluster lacks {loss}"));
+    }
+    for warning in &done.warnings {
+        output.note(format_args!("warning: {warning}"));
+    }
+    let exception = if done.losses.is_empty() {
+        ""
+    } else {
+        ", except for the damaged records"
+    };
     let time = time_text_in_seconds(Timestamp::from_millis(done.point_at_ms)).unwrap_or_default();
     match format {
         OutputFormat::Json => output.json(&serde_json::json!({
             "result": "promoted",
             "lossless": done.is_lossless,
             "point_at_ms": done.point_at_ms,
+            "losses": done.losses,
+            "warnings": done.warnings,
         })),
         OutputFormat::Table if done.is_lossless => {
             output.line("promoted: the cluster has everything that the primary has acknowledged")
         }
         OutputFormat::Table => output.line(format_args!(
-            "promoted: the cluster has what the primary has acknowledged before {time}"
+            "promoted: the cluster has what the primary has acknowledged before {time}{exception}"
         )),
+    }
+}
+
+/// Prints each step once.
+pub(crate) fn show_step(step: Option<String>, shown: &mut Option<String>, output: &mut Output) {
+    if let Some(step) = step
+        && shown.as_ref() != Some(&step)
+    {
+        output.note(&step);
+        *shown = Some(step);
     }
 }
 

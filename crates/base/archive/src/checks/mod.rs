@@ -1,19 +1,21 @@
 //! What an archive really has: listings, reads of single extents, and comparisons with the disks.
 
-mod additions;
 mod comparison;
 mod references;
 mod scrub;
 mod sweep;
+mod verification;
+
+use std::collections::BTreeMap;
 
 use flotilla_protocol::internal::v1::Damage;
 use flotilla_types::{PartitionId, PartitionIndex, TopicId};
 
-pub use self::additions::verify_additions;
 pub use self::comparison::compare;
 pub use self::scrub::{Scrubbed, confirm, find_lost_base, is_mended, scrub_next};
 pub use self::sweep::{find_absent, sweep};
-use crate::{ArchiveError, Extent};
+pub use self::verification::{verify_additions, verify_local};
+use crate::{ArchiveError, Extent, Point};
 
 /// `None` for an object without records.
 pub fn partition_of(damage: &Damage) -> Option<PartitionId> {
@@ -31,8 +33,32 @@ pub fn includes(known: &Damage, found: &Damage) -> bool {
         && found.end_offset <= known.end_offset
 }
 
+/// Names the damaged records of each partition of the point. Not all records between the first and the last one need be damaged.
+pub fn describe_damage(point: &Point, damage: &[Damage]) -> BTreeMap<PartitionId, String> {
+    let mut spans = BTreeMap::new();
+    for found in damage {
+        if let Some(id) = partition_of(found) {
+            let span = spans.entry(id).or_insert_with(|| found.clone());
+            span.start_offset = span.start_offset.min(found.start_offset);
+            span.end_offset = span.end_offset.max(found.end_offset);
+        }
+    }
+    let described = spans.into_iter().filter_map(|(id, span)| {
+        let text = format!(
+            "records of partition {}/{} within offsets {} to {}: object {} is missing or damaged",
+            point.topics.get(&span.topic_id)?.name,
+            span.partition,
+            span.start_offset,
+            span.end_offset.saturating_sub(1),
+            span.key
+        );
+        Some((id, text))
+    });
+    described.collect()
+}
+
 /// The damage that a read of this extent or page has met. Other errors are returned.
-fn damage_of(
+pub(crate) fn damage_of(
     place: Option<(PartitionId, &Extent)>,
     error: ArchiveError,
 ) -> Result<Damage, ArchiveError> {

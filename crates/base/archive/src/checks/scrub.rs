@@ -133,7 +133,7 @@ pub async fn is_mended(
     })
 }
 
-pub(super) async fn read(
+async fn read(
     store: &ArchiveStore,
     id: PartitionId,
     extent: &Extent,

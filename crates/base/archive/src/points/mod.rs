@@ -15,11 +15,11 @@ use tokio::task::spawn_blocking;
 use self::codec::Stored;
 pub use self::history::{oldest_kept_ms, steady_ms};
 pub use self::listing::{list, unreferenced_objects};
-pub use self::owner::{Author, Owner, continued_topics, last_own};
+pub use self::owner::{Author, Owner, continued_point, last_own};
 pub(crate) use self::search::last_where;
 pub use self::search::{Found, at_time};
 pub(crate) use self::takeover::settle;
-pub use self::takeover::{Successor, adopt, contest, is_takeover};
+pub use self::takeover::{Successor, adopt, contest, is_takeover, next_recovery};
 use crate::{ArchiveError, ArchiveStore, Point, read_blob};
 
 /// The folder of the points.

@@ -1,11 +1,10 @@
 //! Tells the points of a cluster from those of others, even of a copy of its disks.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 use super::{at_time, last_where, list, read};
 use crate::simulated::Defect;
-use crate::{ArchiveError, ArchiveStore, Point, SavedTopic};
+use crate::{ArchiveError, ArchiveStore, Point};
 
 /// What identifies a cluster at its archive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,12 +76,12 @@ pub async fn last_own(store: &ArchiveStore, owner: &Owner) -> Result<Option<Poin
     }
 }
 
-/// The topics with which a successor has continued this cluster, and the transactions that it has aborted. `None` if the points of
-/// the takeover have expired.
-pub async fn continued_topics(
+/// The point from which a successor has continued this cluster, with the damage that the successor has found. `None` if the points
+/// of the takeover have expired.
+pub async fn continued_point(
     store: &ArchiveStore,
     owner: &Owner,
-) -> Result<Option<BTreeMap<u64, SavedTopic>>, ArchiveError> {
+) -> Result<Option<Point>, ArchiveError> {
     let Some(own) = last_own(store, owner).await? else {
         return Ok(None);
     };
@@ -95,7 +94,10 @@ pub async fn continued_topics(
     let earlier = &numbers[..numbers.partition_point(|number| *number <= own.number)];
     let source = at_time(store, earlier, &own, taken_at_ms).await?;
     let source = source.filter(|found| found.point.written_at_ms == taken_at_ms);
-    Ok(source.map(|found| found.point.topics))
+    Ok(source.map(|found| Point {
+        damage: fork.damage,
+        ..found.point
+    }))
 }
 
 async fn first_fork(

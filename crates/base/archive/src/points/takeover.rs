@@ -28,7 +28,7 @@ pub async fn adopt(
         number: head.number + 1,
         id: rand::random(),
         origin: successor.origin,
-        recovery: last.recovery + u32::from(last.origin != successor.origin),
+        recovery: next_recovery(&last, successor.origin),
         written_at_ms: successor.now_ms,
         interval_ms: last.interval_ms.max(1),
         forks: last.forks.clone(),
@@ -63,6 +63,11 @@ pub async fn adopt(
             created => return Ok(created?.recovery),
         }
     }
+}
+
+/// The number of the recovery with which the cluster `origin` would follow this last point.
+pub fn next_recovery(last: &Point, origin: u64) -> u32 {
+    last.recovery + u32::from(last.origin != origin)
 }
 
 /// Whether [`adopt`] has written this point. If it is the last one, its cluster has not finished the restore.

@@ -7,13 +7,13 @@ use bytes::BytesMut;
 use flotilla_batch::{BatchBuilder, Compression, RecordBatch};
 use flotilla_protocol::v1;
 use flotilla_types::{LeaderEpoch, Offset, PartitionId, PartitionIndex, Timestamp, TopicId};
-use futures::TryStreamExt;
 use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt};
 
+use crate::index::read_extents;
 use crate::points::{self, Owner, Successor};
 use crate::{
     ArchiveError, ArchiveStore, ArchivedBatch, Point, Reader, Source, Writer, WriterConfig,
-    extents, read_extent,
 };
 
 pub(super) const RETENTION_MS: i64 = 20_000;
@@ -229,8 +229,7 @@ pub(super) async fn restored(
     );
     let mut all = Vec::new();
     for saved in &point.topics[&7].partitions {
-        let batches = extents(store, &saved.index)
-            .and_then(|extent| async move { read_extent(store, &extent).await });
+        let batches = read_extents(store, &saved.index, |_| true).map(|(_, batches)| batches);
         all.push(batches.try_concat().await?);
     }
     Ok(all)

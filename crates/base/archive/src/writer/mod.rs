@@ -20,6 +20,7 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
 use self::anchor::Anchor;
+pub use self::next_point::add_damage;
 use self::partition::{Copied, PartitionWriter, RoundContext};
 use self::patches::Patches;
 use self::plan::{Trust, estimate_bytes};
@@ -148,7 +149,7 @@ impl Writer {
     /// Lets the next round copy the records again. What the cluster no longer has is named in the following points.
     pub fn repair(&mut self, damage: Damage) {
         if partition_of(&damage).is_some() {
-            next_point::add_damage(&mut self.damage, damage);
+            add_damage(&mut self.damage, damage);
         } else {
             self.has_saved_metadata = false;
             self.patches.forget_base();

@@ -62,7 +62,8 @@ pub(super) fn deleted_topics(
     all.into_iter().collect()
 }
 
-pub(super) fn add_damage(known: &mut Vec<Damage>, found: Damage) {
+/// Keeps a few entries for each partition, among them the first and the last one.
+pub fn add_damage(known: &mut Vec<Damage>, found: Damage) {
     let partition = (found.topic_id, found.partition);
     let is_neighbour = |other: &Damage| (other.topic_id, other.partition) == partition;
     if known.iter().any(|other| includes(other, &found)) {

@@ -105,6 +105,7 @@ async fn hand_over(service: &ArchiveService) -> Result<(), ApiError> {
             )));
         }
     }
+    service.progress.lock().takeover = None;
     record(
         node,
         ArchiveInfoCommand::Advance(ArchiveStanding::Writing, ArchiveStanding::Checking),

@@ -65,6 +65,7 @@ impl ArchiveService {
             // These name the topics of all teams.
             if node.may_everything(origin.caller()) {
                 response.problems.extend(progress.missing());
+                response.takeover.clone_from(&progress.takeover);
             }
         }
         if node.sees(origin, Resource::Cluster) {

@@ -34,6 +34,8 @@ pub(crate) struct Progress {
     pub(crate) standby_problems: Option<Vec<String>>,
     /// When a standby has last seen that the archive ends with a final point. That point does not age.
     pub(crate) final_point_seen_at: Option<Instant>,
+    /// The step of a handover or a promotion, or why the last one has failed.
+    pub(crate) takeover: Option<String>,
 }
 
 impl Progress {

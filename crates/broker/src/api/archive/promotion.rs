@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use flotilla_protocol::{ApiError, ErrorReason, v1};
 use flotilla_state::access::Resource;
-use flotilla_state::metadata::ArchiveStanding;
+use flotilla_state::metadata::{ArchiveStanding, PromotionReport};
 use flotilla_types::ErrorCode;
 use tokio::time::timeout;
 
 use super::ArchiveService;
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
-use crate::core::node::Node;
 use crate::core::origin::Origin;
 
 /// A call waits this long for the end of the promotion.
 const WAIT: Duration = Duration::from_secs(1);
+const NO_REPORT: &str = "below format level 4, only the log of the leader of the metadata shows whether the promotion has met damage";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) enum PromotionState {
@@ -64,7 +64,7 @@ impl LocalCall for v1::PromoteStandbyRequest {
             return Ok(response);
         }
         if !node.is_standby() {
-            return after_restore(node, self).await;
+            return after_restore(service, self).await;
         }
         service.promotion.send_if_modified(|state| {
             let is_idle = matches!(state, PromotionState::Idle);
@@ -84,6 +84,7 @@ impl LocalCall for v1::PromoteStandbyRequest {
             PromotionState::Idle => Ok(v1::PromoteStandbyResponse::default()),
             PromotionState::Running { loaded_records, .. } => Ok(v1::PromoteStandbyResponse {
                 loaded_records,
+                step: service.progress.lock().takeover.clone(),
                 ..Default::default()
             }),
             PromotionState::Failed(error) => {
@@ -96,9 +97,10 @@ impl LocalCall for v1::PromoteStandbyRequest {
 
 /// A promoted cluster accepts writes when it has written its first point.
 async fn after_restore(
-    node: &Node,
+    service: &ArchiveService,
     request: v1::PromoteStandbyRequest,
 ) -> Result<v1::PromoteStandbyResponse, ApiError> {
+    let node = &service.node;
     let mut states = node.watch_state();
     let _ = timeout(
         WAIT,
@@ -119,13 +121,30 @@ async fn after_restore(
              standby lost-records` on its former primary";
         return Err(ApiError::new(ErrorCode::ConfigInvalid, message));
     }
+    let report = state.archive_info().promotion_report.clone();
+    let report = report.unwrap_or_else(|| PromotionReport {
+        warnings: vec![NO_REPORT.to_owned()],
+        ..PromotionReport::default()
+    });
     match state.standing() {
-        ArchiveStanding::Opening => Ok(v1::PromoteStandbyResponse::default()),
+        ArchiveStanding::Opening => {
+            let step = match &service.progress.lock().error {
+                Some(error) => format!("waiting for the archive: {error}"),
+                None => "writing the first recovery point".to_owned(),
+            };
+            Ok(v1::PromoteStandbyResponse {
+                step: Some(step),
+                ..Default::default()
+            })
+        }
         standing if standing.accepts_writes() => Ok(v1::PromoteStandbyResponse {
             is_done: true,
             loaded_records: 0,
-            is_lossless: promotion.is_lossless,
+            is_lossless: promotion.is_lossless && report.losses.is_empty(),
             point_at_ms: promotion.point_at_ms,
+            losses: report.losses,
+            warnings: report.warnings,
+            step: None,
         }),
         _ => {
             let message = "another cluster has taken over from this one: to make it a standby again, empty its disks";

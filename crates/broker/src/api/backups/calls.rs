@@ -38,6 +38,7 @@ calls! {
     v1::DescribeRestoreRequest, Administrator, Local, |_| None;
     v1::DescribeTakeoverRequest, Administrator, Local, |_| None;
     internal::DescribeActivityRequest, PeerPort, Local, |_| None;
+    internal::CloseForStopRequest, PeerPort, Local, |_| None;
     internal::SampleRequest, PeerPort, Local, |_| None;
     internal::ProbeArchiveRequest, PeerPort, Local, |_| None;
     internal::SavePointRequest, PeerPort, Local, |_| None;

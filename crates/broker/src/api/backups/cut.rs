@@ -55,13 +55,15 @@ async fn attempt(service: &BackupService, hold_ms: u32) -> Result<(v1::Cut, bool
     node.catch_up().await?;
     let before = node.state();
     let is_final = before.standing() == ArchiveStanding::Closed;
+    // A leader that knows of a closure acknowledges nothing that its sample lacks.
+    let has_closure = is_final || before.archive_info().closed_topics.is_some();
     let step = |step: SampleStep| {
         sample(
             service,
             SampleRequest {
                 step: step.into(),
                 hold_ms,
-                metadata_version: if is_final { before.version() } else { 0 },
+                metadata_version: if has_closure { before.version() } else { 0 },
             },
         )
     };

@@ -84,6 +84,10 @@ impl LocalCall for DescribeActivityRequest {
         Ok(DescribeActivityResponse {
             runs_workers: node.runs_workers.load(Ordering::Relaxed),
             has_unfinished_transactions: coordinators_here(node).iter().any(has_unfinished),
+            is_stopping: node
+                .archive
+                .as_ref()
+                .is_some_and(|archive| archive.last_stop.is_stopping.load(Ordering::Relaxed)),
         })
     }
 }
@@ -114,18 +118,11 @@ impl LocalCall for ProbeArchiveRequest {
 
 impl LocalCall for SavePointRequest {
     async fn handle(self, service: &BackupService, _: Origin) -> Result<Self::Response, ApiError> {
-        let round = async {
-            service
-                .node
-                .archive
-                .as_ref()?
-                .requests
-                .next_round()
-                .await
-                .into()
+        let Some(archive) = &service.node.archive else {
+            return Ok(SavePointResponse::default());
         };
-        let is_saved = timeout(SAVE_TIMEOUT, round).await == Ok(Some(true));
-        Ok(SavePointResponse { is_saved })
+        let round = timeout(SAVE_TIMEOUT, archive.requests.next_round()).await;
+        Ok(round.unwrap_or_default())
     }
 }
 

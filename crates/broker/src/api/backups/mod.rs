@@ -4,6 +4,7 @@
 mod adoption;
 mod calls;
 mod cut;
+mod last_point;
 mod link;
 mod loading;
 mod restore;
@@ -18,8 +19,9 @@ use flotilla_protocol::ApiError;
 use flotilla_types::ErrorCode;
 use futures::future::BoxFuture;
 
-pub(crate) use self::adoption::Promoting;
+pub(crate) use self::adoption::{Adoption, Promoting};
 pub(crate) use self::cut::take_cut;
+pub(crate) use self::last_point::save_last_point;
 pub(crate) use self::link::{describe_activity, probe_nodes};
 pub(crate) use self::restore::begin_restore;
 pub(crate) use self::staying::require_room;

@@ -14,7 +14,7 @@ use flotilla_state::metadata::{
 use flotilla_types::{ErrorCode, TopicId};
 use futures::future::BoxFuture;
 
-use super::adoption::{Promoting, adopt, own_point};
+use super::adoption::{Adoption, Promoting, expired_point, own_point};
 use super::staying::{archived_topics, loaded_bytes, require_room};
 use super::{BackupService, warnings};
 use crate::api::stored_work::PAUSED;
@@ -43,6 +43,7 @@ impl LocalCall for v1::LoadMetadataRequest {
 impl LocalCall for v1::FinishRestoreRequest {
     async fn handle(self, service: &BackupService, _: Origin) -> Result<Self::Response, ApiError> {
         let node = &service.node;
+        Box::pin(take_over_as_planned(node, self.restore_id)).await?;
         let response = propose(node, RestoreCommand::Finish(self.restore_id)).await?;
         // Records that have stayed in the archive can be read once a point has their topics. Readers retry until then.
         save_point(node, POINT_TIMEOUT).await;
@@ -122,7 +123,7 @@ pub(crate) fn begin_restore<'a>(
         // The archive is not touched for a restore that would be refused.
         let after = outcome_of(&state, request.restore_id, &plan)?;
         let point = if is_cluster || (request.may_leave_archived && can_graft(&state)) {
-            own_point(node, request).await?
+            own_point(node, request.point_number, request.point_id).await?
         } else {
             None
         };
@@ -136,13 +137,23 @@ pub(crate) fn begin_restore<'a>(
         let mut has_adopted_archive = false;
         match point.zip(node.config.archive.as_ref()) {
             Some((point, config)) if is_cluster => {
-                plan.scope =
-                    RestoreScope::Cluster(adopt(node, config, request, point, promoting).await?);
+                let adoption = Adoption::new(node, config);
+                let takeover = match promoting {
+                    Some(promoting) => promoting.takeover,
+                    None => adoption.prepare(&point, request.takes_over).await?,
+                };
+                match &mut plan.source {
+                    // A promotion takes the archive over itself.
+                    _ if promoting.is_some() => {}
+                    Some(source) if adoption.can_wait(&point, takeover) => {
+                        source.takeover = Some(takeover)
+                    }
+                    Some(_) | None => adoption.take_over(&point, takeover).await?,
+                }
+                plan.scope = RestoreScope::Cluster(takeover.recovery);
                 has_adopted_archive = true;
             }
-            None if promoting.is_some() => {
-                return Err(errors::invalid("the archive no longer has the point"));
-            }
+            None if promoting.is_some() => return Err(expired_point()),
             Some(_) | None => {}
         }
         let response = v1::BeginRestoreResponse {
@@ -161,6 +172,26 @@ pub(crate) fn begin_restore<'a>(
         }
         Ok(response)
     })
+}
+
+async fn take_over_as_planned(node: &Node, id: u64) -> Result<(), ApiError> {
+    node.catch_up().await?;
+    let state = node.state();
+    if let Ok(restore) = state.require_restore(id)
+        && let Some(plan) = restore.plan()
+        && let Some(source) = plan.source
+        && let Some(takeover) = source.takeover
+    {
+        outcome_of(&state, id, plan)?;
+        let point = own_point(node, source.point, source.point_id).await?;
+        let (point, config) = point
+            .zip(node.config.archive.as_ref())
+            .ok_or_else(expired_point)?;
+        Adoption::new(node, config)
+            .take_over(&point, takeover)
+            .await?;
+    }
+    Ok(())
 }
 
 fn is_same_plan(begun: &RestorePlan, repeated: &RestorePlan) -> bool {
@@ -276,6 +307,7 @@ fn plan(
         resume_key: request.resume_key,
         is_complete: request.is_point_complete,
         promotion: promoting.map(|promoting| promoting.promotion),
+        takeover: None,
     };
     RestorePlan {
         source: (node.state().format_level() >= ArchiveInfo::LEVEL).then_some(source),

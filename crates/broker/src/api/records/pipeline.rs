@@ -367,6 +367,9 @@ impl Pipeline {
         } else if is_handed_over {
             standing::admit_write(&state).map_err(Outcome::Failed)?;
         }
+        if is_handed_over {
+            standing::admit_records(&self.node, &state, located.topic).map_err(Outcome::Failed)?;
+        }
         let (now, payload) = (self.node.now(), &arrival.payload);
         let rules = BatchRules::of(arrival, &state, located.topic);
         let reading = Submission::read(
@@ -410,7 +413,7 @@ impl Pipeline {
             match timeout_at(deadline, taken.wait()).await {
                 Ok(Ok(stored)) => {
                     if is_handed_over
-                        && let Err(error) = standing::admit_acknowledgement(&node.state())
+                        && let Err(error) = standing::admit_stored_records(&node, located.topic)
                     {
                         return Outcome::Failed(error);
                     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use bytes::Bytes;
 use flotilla_archive::{ArchiveError, Damage, Point, ScrubPosition, Writer, includes};
 use flotilla_protocol::ApiError;
 use flotilla_state::metadata::{ArchiveInfo, ArchiveInfoCommand, MetadataCommand};
@@ -26,6 +27,10 @@ pub(super) struct Archiver<'a> {
     /// Differs from that of every other leadership, also in a copy of the cluster.
     pub(super) writer_id: u64,
     pub(super) findings: Mutex<Findings>,
+    /// On a standby: the damage that it has found in the points of the primary.
+    pub(super) followed_damage: Mutex<Vec<Damage>>,
+    /// On a standby: the key and the content of the last metadata that it has read. The archive has only one copy.
+    pub(super) followed_metadata: Mutex<Option<(String, Bytes)>>,
     /// The last point that this cluster has seen while it may not write.
     pub(super) seen_point: AtomicU64,
 }
@@ -89,6 +94,8 @@ pub(super) async fn run(api: &Api) {
             archive,
             writer_id: rand::random::<u64>().max(1),
             findings: Mutex::default(),
+            followed_damage: Mutex::default(),
+            followed_metadata: Mutex::default(),
             seen_point: AtomicU64::default(),
         };
         let loops = async {
@@ -133,6 +140,11 @@ impl Archiver<'_> {
         let progress = self.api.archive.progress.lock();
         let is_confirmed = progress.missing.is_some() && progress.error.is_none();
         progress.last.clone().filter(|_| is_confirmed)
+    }
+
+    /// Shows the step of a handover or a promotion in the status.
+    pub(super) fn show_step(&self, step: impl Into<String>) {
+        self.api.archive.progress.lock().takeover = Some(step.into());
     }
 
     /// Lets the next round repair it, unless the last point already names it.

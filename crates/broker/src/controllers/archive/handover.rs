@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_archive::{Point, find_absent};
+use flotilla_archive::{ArchiveError, Point, find_absent, verify_local};
 use flotilla_protocol::internal::v1::DescribeActivityResponse;
 use flotilla_state::metadata::{ArchiveInfoCommand, ArchiveStanding};
+use futures::FutureExt;
 use tokio::time::{sleep, timeout};
 
 use super::archiver::Archiver;
@@ -22,16 +23,45 @@ const ROUNDS_MAX: u32 = 4;
 const ROUND_DELAY: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Why a handover is canceled.
+#[derive(Debug, thiserror::Error)]
+enum HandoverError {
+    #[error("no complete recovery point can be written")]
+    NoPoint,
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+}
+
 pub(super) async fn run(archiver: &Archiver<'_>) {
     let mut states = archiver.api.node.watch_state();
     loop {
         let standing = states.borrow_and_update().standing();
-        let next = match standing {
-            ArchiveStanding::Checking => check(archiver).await,
-            ArchiveStanding::Draining => drain(archiver).await,
-            ArchiveStanding::Closing => close(archiver).await,
+        let step = match standing {
+            ArchiveStanding::Checking => check(archiver).boxed(),
+            ArchiveStanding::Draining => drain(archiver).boxed(),
+            ArchiveStanding::Closing => close(archiver).map(Ok).boxed(),
             _ if states.changed().await.is_ok() => continue,
             _ => return,
+        };
+        let canceled = async {
+            states
+                .wait_for(|state| state.standing() != standing)
+                .await
+                .is_ok()
+        };
+        let ended = tokio::select! {
+            ended = step => Some(ended),
+            true = canceled => None,
+        };
+        archiver.api.archive.progress.lock().takeover = None;
+        let next = match ended {
+            Some(Ok(next)) => next,
+            Some(Err(error)) => {
+                tracing::warn!(%error, "the handover is canceled");
+                archiver.show_step(format!("the last handover was canceled: {error}"));
+                ArchiveStanding::Writing
+            }
+            None => continue,
         };
         match archiver
             .record(ArchiveInfoCommand::Advance(standing, next))
@@ -47,59 +77,58 @@ pub(super) async fn run(archiver: &Archiver<'_>) {
     }
 }
 
-/// The standby has the records only in the archive. What that lacks is copied again with the next point.
-async fn check(archiver: &Archiver<'_>) -> ArchiveStanding {
-    let Some(last) = saved_point(archiver).await else {
-        return cancel("no complete recovery point can be written");
-    };
-    match find_absent(&archiver.config.store, &last).await {
-        Ok(absent) => absent
-            .into_iter()
-            .for_each(|damage| archiver.report_damage(&last, damage)),
-        Err(error) => return cancel(&error.to_string()),
+/// The standby has the records only in the archive, and these disks are given up. So everything that they could replace is read.
+async fn check(archiver: &Archiver<'_>) -> Result<ArchiveStanding, HandoverError> {
+    let show =
+        |percent: u64| archiver.show_step(format!("verifying the archive: {}%", percent / 10 * 10));
+    show(0);
+    let store = &archiver.config.store;
+    let last = saved_point(archiver).await?;
+    let mut found = find_absent(store, &last).await?;
+    found.extend(verify_local(store, &last, &show).await?);
+    if !found.is_empty() {
+        archiver.show_step("copying damaged objects again");
+        for damage in found {
+            archiver.report_damage(&last, damage);
+        }
+        // The next leader would not know the damage.
+        saved_point(archiver).await?;
     }
-    ArchiveStanding::Draining
+    Ok(ArchiveStanding::Draining)
 }
 
 /// Clients are refused only after the archive has proved to work, and has nearly everything.
-async fn drain(archiver: &Archiver<'_>) -> ArchiveStanding {
+async fn drain(archiver: &Archiver<'_>) -> Result<ArchiveStanding, HandoverError> {
+    archiver.show_step("ending deliveries");
     let _ = timeout(
         WORKERS_TIMEOUT,
         until_none(archiver, |node| node.runs_workers),
     )
     .await;
-    match saved_point(archiver).await {
-        Some(_) => ArchiveStanding::Closing,
-        None => cancel("no complete recovery point can be written"),
-    }
+    saved_point(archiver).await?;
+    Ok(ArchiveStanding::Closing)
 }
 
 /// The next recovery point, if it lacks nothing.
-async fn saved_point(archiver: &Archiver<'_>) -> Option<Arc<Point>> {
+async fn saved_point(archiver: &Archiver<'_>) -> Result<Arc<Point>, HandoverError> {
     // A new leader needs a few rounds.
     for _ in 0..ROUNDS_MAX {
-        let is_saved = timeout(POINT_TIMEOUT, archiver.archive.requests.next_round())
-            .await
-            .ok()?;
-        let last = archiver.confirmed_point();
+        let round = timeout(POINT_TIMEOUT, archiver.archive.requests.next_round()).await;
+        let is_saved = round.map_err(|_| HandoverError::NoPoint)?.is_saved;
         if is_saved
-            && last
-                .as_ref()
-                .is_some_and(|last| last.missing.is_empty() && last.damage.is_empty())
+            && let Some(last) = archiver.confirmed_point()
+            && last.missing.is_empty()
+            && last.damage.is_empty()
         {
-            return last;
+            return Ok(last);
         }
         sleep(ROUND_DELAY).await;
     }
-    None
-}
-
-fn cancel(reason: &str) -> ArchiveStanding {
-    tracing::warn!(reason, "the handover is canceled");
-    ArchiveStanding::Writing
+    Err(HandoverError::NoPoint)
 }
 
 async fn close(archiver: &Archiver<'_>) -> ArchiveStanding {
+    archiver.show_step("refusing writes, and saving the final point");
     let transactions = until_none(archiver, |node| node.has_unfinished_transactions);
     let _ = tokio::join!(
         timeout(TRANSACTIONS_TIMEOUT, transactions),

@@ -8,6 +8,7 @@ mod handover;
 mod offloading;
 mod opening;
 mod promotion;
+mod reopening;
 mod reporting;
 mod standby;
 mod tiering;
@@ -31,6 +32,7 @@ pub(crate) async fn run(api: Arc<Api>) {
             .await;
         tokio::join!(
             reporting::run(&api).boxed(),
+            reopening::run(&api.node).boxed(),
             tiering::run(&api).boxed(),
             archiver::run(&api).boxed()
         );

@@ -8,13 +8,12 @@ use flotilla_archive::{
     verify_additions,
 };
 use flotilla_protocol::internal::v1::ProbeArchiveRequest;
-use flotilla_protocol::v1::PromoteStandbyRequest;
 use futures::FutureExt;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::archiver::Archiver;
 use super::checking::node_problems;
-use super::promotion::{metadata_problems, promote};
+use super::promotion::{metadata_problems, promote, settle};
 use crate::api::archive::{Progress, PromotionState};
 use crate::api::backups::probe_nodes;
 
@@ -24,6 +23,9 @@ const DAMAGE_MAX: usize = 16;
 const RIGHTS_INTERVALS: u32 = 6;
 /// A failed promotion is reported to a caller that asks within this time.
 const FAILURE_RETENTION: Duration = Duration::from_secs(3);
+/// How often an idle standby looks for a promotion that was interrupted.
+const SETTLE_INTERVAL: Duration = Duration::from_secs(1);
+const UNFINISHED: &str = "this standby has taken the archive over, and accepts no writes yet: run `flotilla standby promote`";
 
 /// Why a standby has no point to follow.
 #[derive(Debug, thiserror::Error)]
@@ -75,32 +77,16 @@ pub(super) async fn run(archiver: &Archiver<'_>) {
 
 async fn serve_promotions(archiver: &Archiver<'_>) {
     let promotion = &archiver.api.archive.promotion;
-    let state = archiver.api.node.state();
-    // The primary retires once a promotion has begun, so a new leader ends it.
-    if state
-        .unfinished_restore()
-        .and_then(|restore| restore.source()?.promotion)
-        .is_some()
-    {
-        // If another cluster has taken the archive meanwhile, there is nothing to end.
-        let request = PromoteStandbyRequest {
-            handed_over_by: Some(state.origin()),
-            ..PromoteStandbyRequest::default()
-        };
-        promotion.send_replace(PromotionState::Running {
-            request,
-            loaded_records: 0,
-        });
-    }
     let mut states = promotion.subscribe();
     loop {
         let state = states.borrow_and_update().clone();
         match state {
             PromotionState::Running { request, .. } => {
-                let Err(error) = promote(archiver, request).await else {
+                let Err(error) = promote(archiver, request).boxed().await else {
                     return;
                 };
                 tracing::warn!(%error, "the standby was not promoted");
+                archiver.show_step(format!("the last promotion has failed: {}", error.message));
                 promotion.send_replace(PromotionState::Failed(error));
             }
             PromotionState::Failed(_) => tokio::select! {
@@ -108,7 +94,12 @@ async fn serve_promotions(archiver: &Archiver<'_>) {
                 _ = states.changed() => {}
                 () = sleep(FAILURE_RETENTION) => drop(promotion.send_replace(PromotionState::Idle)),
             },
-            PromotionState::Idle => drop(states.changed().await),
+            PromotionState::Idle => {
+                if let Err(error) = settle(archiver).boxed().await {
+                    archiver.show_step(format!("a promotion was interrupted: {}", error.message));
+                }
+                let _ = timeout(SETTLE_INTERVAL, states.changed()).await;
+            }
         }
     }
 }
@@ -132,7 +123,7 @@ async fn follow(archiver: &Archiver<'_>) {
             progress.error = followed.err().map(|error| error.to_string());
             progress.last.clone_from(&verified.point);
             progress.missing = verified.point.as_ref().map(|point| point.missing.clone());
-            progress.standby_problems = Some(verified.problems());
+            progress.standby_problems = Some(verified.problems(archiver.api.node.state().origin()));
             progress.node_problems = nodes;
         }
         sleep_until(begun_at + archiver.config.interval / 2).await;
@@ -187,6 +178,7 @@ impl Verified {
         found.retain(|damage| !self.damage.contains(damage));
         self.damage.extend(found);
         self.damage.truncate(DAMAGE_MAX);
+        archiver.followed_damage.lock().clone_from(&self.damage);
         let compared = Some((point.metadata_version, archiver.api.node.state().version()));
         if self.compared_versions != compared {
             self.metadata_problems = metadata_problems(archiver, &point).await?;
@@ -216,12 +208,17 @@ impl Verified {
         Ok(())
     }
 
-    fn problems(&self) -> Vec<String> {
+    fn problems(&self, origin: u64) -> Vec<String> {
         let damage = self.damage.first().map(|damage| damage.problem.clone());
+        let is_own = self
+            .point
+            .as_ref()
+            .is_some_and(|last| last.origin == origin);
         self.metadata_problems
             .iter()
             .cloned()
             .chain(damage)
+            .chain(is_own.then(|| UNFINISHED.to_owned()))
             .collect()
     }
 }

@@ -1,9 +1,11 @@
 //! On the leader of the metadata: writes recovery points.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_archive::{ArchiveError, Point, Round, Writer, points};
+use flotilla_archive::{ArchiveError, Point, Round, Writer, partitions_of, points, saved_in};
+use flotilla_protocol::internal::v1::SavePointResponse;
 use flotilla_protocol::v1;
 use flotilla_state::metadata::{ArchiveInfoCommand, ArchiveStanding, Graft, WriterStart};
 use flotilla_types::TopicId;
@@ -31,7 +33,12 @@ pub(super) async fn run(archiver: &Archiver<'_>) {
         let round = round(archiver, &mut writer, accepts_incomplete).await;
         let is_complete = note_round(archiver, &round);
         if !matches!(round, Ok(Round::Unfinished)) {
-            requests.note_round(begun_at, matches!(round, Ok(Round::Saved)));
+            let last = writer.as_ref().and_then(Writer::last);
+            let outcome = SavePointResponse {
+                is_saved: matches!(round, Ok(Round::Saved)),
+                missing: last.and_then(|last| last.missing.first().cloned()),
+            };
+            requests.note_round(begun_at, outcome);
         }
         let is_closed = archiver.api.node.state().standing() == ArchiveStanding::Closed;
         let delay = match round {
@@ -84,6 +91,7 @@ async fn round(
     accepts_incomplete: bool,
 ) -> Result<Round, RoundError> {
     let api = archiver.api;
+    let begun_at = Instant::now();
     api.backups.check_available().await?;
     let known = slot.take();
     require_writing(archiver).await?;
@@ -106,9 +114,29 @@ async fn round(
     }
     let round = round?;
     note_progress(archiver, &writer, &cut);
+    if round == Round::Saved
+        && let Some(point) = writer.last()
+    {
+        archiver
+            .archive
+            .requests
+            .note_saved(begun_at, whole_topics(point, &cut));
+    }
     record_point(archiver, &writer).await?;
     *slot = Some(writer);
     Ok(round)
+}
+
+/// The topics of which the point has all records of the cut.
+fn whole_topics(point: &Point, cut: &v1::Cut) -> BTreeSet<TopicId> {
+    let mut whole: BTreeSet<_> = point.topics.keys().copied().map(TopicId::new).collect();
+    for (id, _, cut) in partitions_of(cut) {
+        let saved = saved_in(point, id).and_then(|saved| saved.cut.as_ref());
+        if cut.is_unavailable || saved.is_none_or(|saved| saved.end_offset < cut.end_offset) {
+            whole.remove(&id.topic);
+        }
+    }
+    whole
 }
 
 /// A writer from before format level 3 is not, and a restore of the cluster forgets all writers.

@@ -1,5 +1,7 @@
 //! Reads from the archive for the partitions of this node.
 
+mod deletions;
+mod last_stop;
 mod requests;
 
 use std::collections::HashMap;
@@ -20,6 +22,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+pub(crate) use self::deletions::CONFIRMATION_PERIOD;
+use self::deletions::Deletions;
+pub(crate) use self::last_stop::LastStop;
 use self::requests::PointRequests;
 use crate::core::config::ArchiveConfig;
 use crate::core::parts::BrokerParts;
@@ -39,6 +44,8 @@ pub const RETIRED_CONDITION: &str = "cluster-retired";
 pub(crate) struct NodeArchive {
     pub(crate) store: ArchiveStore,
     pub(crate) requests: PointRequests,
+    pub(crate) deletions: Mutex<Deletions>,
+    pub(crate) last_stop: LastStop,
     /// When this node has last tried to read a point that the writer named, and why it has failed.
     pub(crate) proof: Mutex<Option<(Instant, Option<String>)>>,
     damage: Mutex<Vec<Damage>>,
@@ -73,6 +80,8 @@ impl NodeArchive {
         let archive = Arc::new(Self {
             store: config.store.clone(),
             requests: PointRequests::new(),
+            deletions: Mutex::default(),
+            last_stop: LastStop::default(),
             proof: Mutex::default(),
             damage: Mutex::default(),
             reader: Reader::new(config.store.clone(), memory_bytes()),

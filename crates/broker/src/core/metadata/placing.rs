@@ -1,12 +1,15 @@
 //! What a node does before it proposes to place replicas.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use flotilla_protocol::ApiError;
 use flotilla_state::limits::REPLICATION_FACTOR_DEFAULT;
 use flotilla_state::metadata::{
     ChosenReplicas, FormatLevel, MetadataCommand, MetadataState, NodeDuty, ReplicaCommand,
+    RestoreCommand,
 };
-use flotilla_types::RaftGroupId;
+use flotilla_types::{NodeId, RaftGroupId};
 use tokio::time::{Instant, timeout};
 
 use crate::core::node::Node;
@@ -68,20 +71,57 @@ pub(crate) fn with_chosen_factor(command: MetadataCommand, level: FormatLevel) -
     }
 }
 
-/// Names the nodes of new partitions if the usual placement would leave one of them without a majority that runs.
+/// On the leader, before a command that places new groups: records the nodes that are down, so that each group has a majority
+/// that runs.
+pub(super) async fn record_absent_nodes(
+    node: &Node,
+    command: &MetadataCommand,
+    deadline: Instant,
+) -> Result<(), ApiError> {
+    let state = node.state();
+    if !places_groups(command) || state.format_level() < ReplicaCommand::ABSENCE_LEVEL {
+        return Ok(());
+    }
+    let absent = absent_nodes(node, &state);
+    if absent == *state.absent_nodes() {
+        return Ok(());
+    }
+    let command = MetadataCommand::Replicas(ReplicaCommand::SetAbsent(Vec::from_iter(absent)));
+    node.propose(&command, deadline).await.map(drop)
+}
+
+fn absent_nodes(node: &Node, state: &MetadataState) -> BTreeSet<NodeId> {
+    let live = node.live_nodes();
+    let mut absent = node.raft.absent_from(RaftGroupId::METADATA);
+    absent.extend(state.active_nodes().filter(|id| !live.contains(id)));
+    absent
+}
+
+/// Until the format level can record absent nodes: names the nodes of new partitions if the usual placement would leave one of them
+/// without a majority that runs.
 pub(crate) fn on_running_nodes(node: &Node, command: &MetadataCommand) -> Option<MetadataCommand> {
-    let (state, away) = (node.state(), node.raft.absent_from(RaftGroupId::METADATA));
-    if state.format_level() < ReplicaCommand::LEVEL {
+    let state = node.state();
+    if !(ReplicaCommand::LEVEL..ReplicaCommand::ABSENCE_LEVEL).contains(&state.format_level()) {
         return None;
     }
+    let away = absent_nodes(node, &state);
     let placed = match command {
         MetadataCommand::CreateTopic {
             name,
             partitions,
-            replication_factor,
+            replication_factor: replication_factor @ REPLICATION_FACTOR_DEFAULT..,
             config,
             is_internal: false,
-        } if *replication_factor >= REPLICATION_FACTOR_DEFAULT => ReplicaCommand::CreateTopic {
+        }
+        | MetadataCommand::Replicas(ReplicaCommand::CreateTopic {
+            name,
+            replicas:
+                ChosenReplicas::Counts {
+                    partitions,
+                    replication_factor,
+                },
+            config,
+        }) => ReplicaCommand::CreateTopic {
             name: name.clone(),
             replicas: ChosenReplicas::Nodes(state.place_without(
                 &away,
@@ -119,8 +159,10 @@ fn places_groups(command: &MetadataCommand) -> bool {
         MetadataCommand::CreateTopic { .. }
         | MetadataCommand::AddPartitions { .. }
         | MetadataCommand::CreateCoordinators { .. }
+        | MetadataCommand::Restore(RestoreCommand::Begin(..))
         | MetadataCommand::Replicas(ReplicaCommand::CreateTopic { .. }) => true,
         MetadataCommand::Together { commands, .. } => commands.iter().any(places_groups),
+        MetadataCommand::OnBehalf(request) => places_groups(&request.command),
         MetadataCommand::Part(part) => part.is_last,
         _ => false,
     }

@@ -13,8 +13,9 @@ use flotilla_types::{ErrorChain, ErrorCode, FoundingId, NodeId, ProducerId, Raft
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::announcing::announce_partitions;
 use super::founding::found_if_new;
-use super::placing::await_first_zones;
+use super::placing::{await_first_zones, record_absent_nodes};
 use super::saving::save_before_deletion;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
@@ -119,11 +120,13 @@ impl Node {
         deadline: Instant,
     ) -> Result<Proposed, ApiError> {
         let is_write = self.admit_command(command)?;
-        save_before_deletion(self, command).await?;
+        record_absent_nodes(self, command, deadline).await?;
+        save_before_deletion(self, command, deadline).await?;
         let proposing = async {
             if matches!(command, MetadataCommand::RegisterNode { .. }) {
                 found_if_new(self).await?;
             }
+            Box::pin(announce_partitions(self, command)).await?;
             self.metadata.propose(command).await
         };
         let proposed = async { Ok(timeout_at(deadline, proposing).await) };

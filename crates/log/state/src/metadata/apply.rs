@@ -250,6 +250,7 @@ impl MetadataState {
             is_factor_chosen: false,
             creator: None,
             predecessors: Vec::new(),
+            partitions_added_at: Vec::new(),
             schemas: Vec::new(),
             validation: SchemaValidation::default(),
             is_internal,
@@ -451,8 +452,8 @@ impl MetadataState {
         Ok(change)
     }
 
-    /// Replicas for new partitions on the nodes that are not `away`. `None` if each partition has a majority with the usual
-    /// placement, or if there is no better one.
+    /// Replicas for new partitions with as few nodes as possible that are `away`. `None` if each partition has a majority with
+    /// the usual placement, or if the zones allow no other one.
     pub fn place_without(
         &self,
         away: &BTreeSet<NodeId>,
@@ -470,7 +471,12 @@ impl MetadataState {
         if usual.iter().all(has_majority) {
             return None;
         }
-        loads.retain(|load| !away.contains(&load.node));
+        let running = loads
+            .iter()
+            .filter(|load| !away.contains(&load.node))
+            .count();
+        loads.sort_by_key(|load| away.contains(&load.node));
+        loads.truncate(running.max(replication_factor as usize));
         self.place(loads, count, replication_factor)
     }
 
@@ -484,7 +490,9 @@ impl MetadataState {
         let end = first.get().checked_add(count);
         let end = RaftGroupId::new(end.ok_or(MetadataRejection::IdsExhausted)?);
         let loads = self.node_loads();
-        let placed = self.place(loads.clone(), count, replication_factor);
+        let placed = self
+            .place_without(&self.absent_nodes, count, replication_factor)
+            .or_else(|| self.place(loads.clone(), count, replication_factor));
         let placed = placed.ok_or_else(|| MetadataRejection::NotEnoughNodes {
             have: u32::try_from(loads.len()).unwrap_or(u32::MAX),
             want: replication_factor,

@@ -1,5 +1,6 @@
 //! What a cluster knows about its archive, and cannot keep in it. From format level 3 on.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_types::TopicId;
@@ -32,6 +33,28 @@ pub struct ArchiveInfo {
     /// Set if this cluster was a standby.
     #[n(6)]
     pub promotion: Option<Promotion>,
+    /// From format level 4 on.
+    #[n(7)]
+    pub promotion_report: Option<PromotionReport>,
+    /// The topics that accept no records, because their deletion waits for a point. `None` if there are none.
+    #[n(8)]
+    pub closed_topics: Option<BTreeSet<u64>>,
+}
+
+/// What a promotion has found. It is stored when everything is loaded, before the archive is taken over.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PromotionReport {
+    #[n(0)]
+    pub restore: u64,
+    /// The records of the point that cannot be read.
+    #[n(1)]
+    pub losses: Vec<String>,
+    #[n(2)]
+    pub warnings: Vec<String>,
+}
+
+impl PromotionReport {
+    pub const LEVEL: FormatLevel = FormatLevel::new(4);
 }
 
 /// The point from which a standby has continued.
@@ -97,7 +120,7 @@ pub enum ArchiveStanding {
     /// The cluster accepts writes when it has written a point. It races with other clusters for that number.
     #[n(7)]
     Opening,
-    /// A handover looks for lost objects, which only these disks can replace.
+    /// A handover looks for lost and damaged objects, which only these disks can replace.
     #[n(8)]
     Checking,
 }
@@ -156,10 +179,25 @@ pub enum ArchiveInfoCommand {
     /// By topic.
     #[n(7)]
     AddLoad(#[n(0)] u64),
+    /// From format level 4 on.
+    #[n(8)]
+    ReportPromotion(#[n(0)] PromotionReport),
+    /// From [`ArchiveInfo::CLOSING_LEVEL`] on.
+    #[n(9)]
+    CloseTopics(#[n(0)] Vec<u64>),
+    #[n(10)]
+    ReopenTopics(#[n(0)] Vec<u64>),
 }
 
 impl ArchiveInfo {
     pub const LEVEL: FormatLevel = FormatLevel::new(3);
+    pub const CLOSING_LEVEL: FormatLevel = FormatLevel::new(4);
+
+    pub fn is_closed(&self, topic: TopicId) -> bool {
+        self.closed_topics
+            .as_ref()
+            .is_some_and(|closed| closed.contains(&topic.get()))
+    }
 
     fn apply(&mut self, command: &ArchiveInfoCommand) {
         match command {
@@ -196,6 +234,17 @@ impl ArchiveInfo {
             }
             ArchiveInfoCommand::AddLoad(topic) if self.loads.contains(topic) => {}
             ArchiveInfoCommand::AddLoad(topic) => self.loads.push(*topic),
+            ArchiveInfoCommand::CloseTopics(topics) => {
+                self.closed_topics.get_or_insert_default().extend(topics);
+            }
+            ArchiveInfoCommand::ReopenTopics(topics) => {
+                let mut closed = self.closed_topics.take().unwrap_or_default();
+                closed.retain(|topic| !topics.contains(topic));
+                self.closed_topics = (!closed.is_empty()).then_some(closed);
+            }
+            ArchiveInfoCommand::ReportPromotion(report) => {
+                self.promotion_report = Some(report.clone());
+            }
         }
     }
 }
@@ -261,6 +310,18 @@ mod tests {
             apply(&mut state, ArchiveInfoCommand::Advance(Closing, Closed));
             assert_eq!(state.standing(), after);
         }
+    }
+
+    #[test]
+    fn topics_are_closed_until_each_is_reopened() {
+        let mut state = MetadataState::new();
+        apply(&mut state, ArchiveInfoCommand::CloseTopics(vec![1]));
+        apply(&mut state, ArchiveInfoCommand::CloseTopics(vec![2]));
+        apply(&mut state, ArchiveInfoCommand::ReopenTopics(vec![2]));
+        let closed = [1, 2].map(|id| state.archive_info().is_closed(TopicId::new(id)));
+        assert_eq!(closed, [true, false]);
+        apply(&mut state, ArchiveInfoCommand::ReopenTopics(vec![1]));
+        assert_eq!(*state.archive_info(), ArchiveInfo::default());
     }
 
     #[test]

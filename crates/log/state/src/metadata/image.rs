@@ -87,6 +87,9 @@ struct StateImage {
     /// `None` if the schema registry was never used. From format level 3 on.
     #[n(26)]
     subjects: Option<SubjectsImage>,
+    /// `None` if there are none. From format level 4 on.
+    #[n(27)]
+    absent_nodes: Option<Vec<u64>>,
 }
 
 #[derive(Encode, Decode)]
@@ -156,6 +159,9 @@ struct TopicImage {
     /// `None` if it is off. From format level 3 on.
     #[n(15)]
     validation: Option<Vec<(String, String)>>,
+    /// `None` if there are none. From format level 4 on.
+    #[n(16)]
+    partitions_added_at_ms: Option<Vec<i64>>,
 }
 
 #[derive(Encode, Decode)]
@@ -180,6 +186,7 @@ impl MetadataState {
     /// Equal states have equal encodings.
     pub fn encode(&self) -> Vec<u8> {
         let recoveries = self.recoveries.iter().map(|one| RecoveryImage::new(one));
+        let absent_nodes = self.absent_nodes.iter().map(|id| id.get());
         let image = StateImage {
             version: self.version,
             nodes: self.nodes.values().map(node_image).collect(),
@@ -203,6 +210,7 @@ impl MetadataState {
             archive_info: Some(self.archive_info().clone())
                 .filter(|info| *info != ArchiveInfo::default()),
             subjects: SubjectsImage::unless_untouched(&self.subjects),
+            absent_nodes: (!self.absent_nodes.is_empty()).then(|| absent_nodes.collect()),
             work: WorkImage::unless_untouched(&self.work),
             recoveries: (!self.recoveries.is_empty()).then(|| recoveries.collect()),
         };
@@ -234,6 +242,8 @@ impl MetadataState {
                 "a node occurs twice",
             )?;
         }
+        let absent_nodes = image.absent_nodes.into_iter().flatten();
+        state.absent_nodes = absent_nodes.map(NodeId::new).collect();
         if let Some(zones) = image.zones {
             state.zones = zones.restore(WHAT)?.into();
         }
@@ -398,6 +408,10 @@ fn topic_image(topic: &Topic) -> TopicImage {
         explicit_defaults: Some(topic.explicit_defaults.clone()).filter(|keys| !keys.is_empty()),
         kafka_settings: Some(topic.kafka_settings.clone()).filter(|all| !all.is_empty()),
         validation: (topic.validation.is_on()).then(|| Vec::from_iter(topic.validation.entries())),
+        partitions_added_at_ms: (!topic.partitions_added_at.is_empty()).then(|| {
+            let times = topic.partitions_added_at.iter();
+            times.map(|at| at.as_millis()).collect()
+        }),
         predecessors: Some(topic.predecessors.clone()).filter(|all| !all.is_empty()),
     }
 }
@@ -457,6 +471,12 @@ fn decode_topic(image: TopicImage) -> Result<Topic, DecodeError> {
         replication_factor: image.replication_factor,
         is_factor_chosen: image.is_factor_chosen.unwrap_or_default(),
         creator: creator.transpose()?,
+        partitions_added_at: image
+            .partitions_added_at_ms
+            .into_iter()
+            .flatten()
+            .map(Timestamp::from_millis)
+            .collect(),
         predecessors: image.predecessors.unwrap_or_default(),
         partitions: partitions.collect::<Result<_, _>>()?,
         schemas: schemas.collect(),

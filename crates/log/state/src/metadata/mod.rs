@@ -45,7 +45,8 @@ mod moves_test;
 mod test_commands;
 
 pub use archive_info::{
-    ArchiveInfo, ArchiveInfoCommand, ArchiveStanding, Graft, Promotion, WriterStart,
+    ArchiveInfo, ArchiveInfoCommand, ArchiveStanding, Graft, Promotion, PromotionReport,
+    WriterStart,
 };
 pub use command::MetadataCommand;
 pub use flotilla_types::NodeDuty;
@@ -62,6 +63,7 @@ pub use recovery::Succession;
 pub use replicas::{ChosenReplicas, NewFactor, ReplicaCommand, Zone, Zones};
 pub use restore::{
     OWN_TOPICS, Restore, RestoreCommand, RestorePlan, RestoreScope, RestoreSource, RestoredTopic,
+    Takeover,
 };
 pub use staging::TransactionPart;
 pub use state::MetadataState;

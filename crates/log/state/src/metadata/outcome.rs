@@ -369,7 +369,7 @@ pub enum MetadataChange {
     NodeJoined { id: NodeId },
     /// An existing node has started again. Its addresses may have changed.
     Node { id: NodeId },
-    /// The cluster knows more about its zones, but no node has another zone than before.
+    /// The cluster knows more about its zones or its absent nodes, but no node has another zone than before.
     Zones,
     /// A topic was created or has more partitions. These groups are new.
     GroupsAdded {

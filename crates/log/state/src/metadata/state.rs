@@ -1,6 +1,6 @@
 //! The replicated state of the metadata group, with functions to read it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_config::ValidationLevel;
@@ -28,6 +28,7 @@ pub struct MetadataState {
     pub(super) placement_version: u64,
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) zones: Arc<Zones>,
+    pub(super) absent_nodes: BTreeSet<NodeId>,
     pub(super) topics: SharedMap<TopicId, Topic, Totals>,
     pub(super) next_topic: TopicId,
     pub(super) next_raft_group: RaftGroupId,
@@ -72,6 +73,7 @@ impl MetadataState {
             placement_version: 0,
             nodes: BTreeMap::new(),
             zones: Arc::default(),
+            absent_nodes: BTreeSet::new(),
             topics: SharedMap::new(),
             next_topic: TopicId::new(1),
             next_raft_group: RaftGroupId::new(RaftGroupId::METADATA.get() + 1),
@@ -116,6 +118,11 @@ impl MetadataState {
     /// Increases with every change of access rules, keys or quotas. Cached decisions are valid for one version.
     pub fn access_version(&self) -> u64 {
         self.access_version
+    }
+
+    /// The nodes that were down when groups were last placed.
+    pub fn absent_nodes(&self) -> &BTreeSet<NodeId> {
+        &self.absent_nodes
     }
 
     /// The format level that every node supports. Commands and messages up to this level may be used.

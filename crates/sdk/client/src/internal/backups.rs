@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use flotilla_protocol::scheduled_topic;
 pub use flotilla_protocol::v1::{
     ArchiveAction, BeginRestoreRequest, BeginRestoreResponse, CancelRestoreRequest,
     ControlArchiveRequest, Cut, DescribeRestoreRequest, DescribeTakeoverRequest,
@@ -12,6 +11,7 @@ pub use flotilla_protocol::v1::{
     RestoreStepResponse, RestoredTopic, TakeCutRequest, TopicCut,
 };
 use flotilla_protocol::{ApiError, Rpc, WireMessage};
+pub use flotilla_protocol::{SCHEDULED_ID_HEADER, schedule_dead_letter_topic, scheduled_topic};
 use flotilla_types::ErrorCode;
 use tonic::{Code, Status};
 

@@ -53,6 +53,9 @@ pub struct RestoreArgs {
     /// Leave out the topics that exist, and name them [default: refuse the restore]
     #[arg(long)]
     pub(super) skip_existing: bool,
+    /// Leave out the records of missing and damaged objects, and name them [default: fail]
+    #[arg(long)]
+    pub(super) skip_damaged: bool,
     /// The replication factor of all topics [default: as in the backup, but at most the number of nodes]
     #[arg(long, value_name = "N")]
     pub(super) replication_factor: Option<u32>,

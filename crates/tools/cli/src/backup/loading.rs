@@ -4,7 +4,9 @@ use std::convert::Infallible;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use flotilla_archive::{ArchiveStore, Load, Point, SavedTopic, image_parts, load_topics};
+use flotilla_archive::{
+    ArchiveStore, Damage, Load, Point, SavedTopic, describe_damage, image_parts, load_topics,
+};
 use flotilla_client::internal::backups::{
     Backups, BeginRestoreResponse, LoadCoordinatorRequest, LoadPartitionRequest,
 };
@@ -27,6 +29,8 @@ pub(super) struct Target<'a> {
 /// Without a target, it only verifies.
 pub(super) struct Loader<'a, 'b> {
     pub(super) store: &'a ArchiveStore,
+    pub(super) point: &'a Point,
+    pub(super) skips_damage: bool,
     pub(super) target: Option<&'a Target<'a>>,
     pub(super) progress: Mutex<&'a mut Progress<'b>>,
 }
@@ -39,6 +43,7 @@ impl Loader<'_, '_> {
                 .target
                 .and_then(|target| target.begun.hidden_topics.get(nth));
             loads.push(Load {
+                id: topic.id,
                 saved: topic.saved,
                 hidden_topic: hidden_topic.map_or("", String::as_str),
                 stays_archived: self
@@ -95,6 +100,17 @@ impl flotilla_archive::Target for Loader<'_, '_> {
         {
             progress.add(&topic.name, records as usize);
         }
+    }
+
+    fn skip(&self, damage: Damage) -> bool {
+        if self.skips_damage
+            && let Ok(mut progress) = self.progress.lock()
+        {
+            let described = describe_damage(self.point, &[damage]);
+            progress.gaps.unread.extend(described.into_values());
+            return true;
+        }
+        false
     }
 }
 

@@ -29,6 +29,7 @@ use crate::{Exit, GlobalOptions};
 
 /// A step may wait for thousands of new partitions, or until the lost cluster has been silent for long enough.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+const RESUMABLE: &str = "the same command resumes this restore, and `flotilla restore --cancel` deletes what it has loaded";
 
 struct Restore<'a> {
     args: &'a RestoreArgs,
@@ -51,9 +52,13 @@ pub(crate) async fn run(args: RestoreArgs, context: Context<'_>) -> Result<Exit,
     };
     match &ArchiveLocation::parse(source)? {
         ArchiveLocation::Directory(path) if path.exists() && !is_format_2(path) => {
-            if args.at.is_some() || args.point.is_some() || args.new_name.is_some() {
+            if args.at.is_some()
+                || args.point.is_some()
+                || args.new_name.is_some()
+                || args.skip_damaged
+            {
                 return Err(CommandError::file(format!(
-                    "{} has no backup of format 2, which --at, --point and --as need",
+                    "{} has no backup of format 2, which --at, --point, --as and --skip-damaged need",
                     path.display()
                 )));
             }
@@ -146,6 +151,11 @@ async fn restore(
             && find_absent(store, point)
                 .await
                 .is_ok_and(|absent| !absent.is_empty());
+        if has_absent && !args.skip_damaged {
+            progress
+                .output
+                .note("--skip-damaged leaves out the records that cannot be read");
+        }
         if has_absent && let Some(earlier) = points.whole_before(store, point.number).await {
             progress.output.note(format_args!(
                 "--point {earlier} selects an earlier point that has all its objects"
@@ -167,7 +177,8 @@ async fn interrupted(
     args: &RestoreArgs,
     context: &mut Context<'_>,
 ) -> Result<Option<(u64, Point)>, CommandError> {
-    if args.check {
+    // A resumed restore could not name the damage that it has passed before.
+    if args.check || args.skip_damaged {
         return Ok(None);
     }
     // Earlier releases lack the call. The next one reports any other problem.
@@ -200,7 +211,8 @@ fn resume_key(store: &ArchiveStore, args: &RestoreArgs) -> u64 {
         args.skip_existing,
     );
     let options = (args.replication_factor, args.keep_expired, args.load);
-    crc32c::crc32c(format!("{store} {selection:?} {options:?}").as_bytes()).into()
+    let damage = if args.skip_damaged { " skipped" } else { "" };
+    crc32c::crc32c(format!("{store} {selection:?} {options:?}{damage}").as_bytes()).into()
 }
 
 /// Whether two names of archives mean the same one.
@@ -274,6 +286,8 @@ impl Restore<'_> {
         if self.args.check {
             let loader = Loader {
                 store: self.store,
+                point: self.point,
+                skips_damage: self.args.skip_damaged,
                 target: None,
                 progress: progress.into(),
             };
@@ -288,10 +302,21 @@ impl Restore<'_> {
         let backups = Backups::new(&global.admin().await?);
         let loaded = self.load(&backups, &metadata, progress).await;
         let Err(error) = &loaded else {
-            return Ok(());
+            // Even a failed call may have retired the old cluster, so the loaded records stay.
+            let finished = backups
+                .call(&FinishRestoreRequest {
+                    restore_id: self.id,
+                })
+                .await;
+            if finished.is_err() {
+                progress.output.note(RESUMABLE);
+            }
+            return finished
+                .map(drop)
+                .map_err(CommandError::cluster("finish the restore"));
         };
         if error.exit() == Exit::Unavailable || self.store.awaited_failure().is_some() {
-            progress.output.note("the same command resumes this restore, and `flotilla restore --cancel` deletes what it has loaded");
+            progress.output.note(RESUMABLE);
         } else {
             let restore_id = Some(self.id);
             // If this fails too, the cluster reports the unfinished restore.
@@ -356,20 +381,14 @@ impl Restore<'_> {
             .extend(self.absent_objects(&target).await?);
         Loader {
             store: self.store,
+            point: self.point,
+            skips_damage: self.args.skip_damaged,
             target: Some(&target),
             progress: progress.into(),
         }
         .load(&self.topics)
         .await?;
-        target.load_coordinators(self.point).await?;
-        let finished = backups
-            .call(&FinishRestoreRequest {
-                restore_id: self.id,
-            })
-            .await;
-        finished
-            .map(drop)
-            .map_err(CommandError::cluster("finish the restore"))
+        target.load_coordinators(self.point).await
     }
 
     /// Restores as much as the arguments and the cluster allow.

@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::promotion::{describe, promote};
+use crate::promotion::{describe, promote, show_step};
 use crate::prompt::{Confirmation, Prompt};
-use crate::{Exit, GlobalOptions};
+use crate::{Exit, GlobalOptions, Output};
 
 /// The cluster gets at least this time for the final point, and as much to reopen.
 const STEP_TIMEOUT: Duration = Duration::from_secs(40);
@@ -45,7 +45,7 @@ pub(crate) async fn hand_over(
     } = context;
     let patience = global.timeout.max(STEP_TIMEOUT);
     if args.cancel {
-        cancel(primary, patience).await?;
+        cancel(primary, patience, output).await?;
         output.result("cluster", "handover", "canceled", global.output)?;
         return Ok(Exit::Done);
     }
@@ -73,7 +73,7 @@ pub(crate) async fn hand_over(
         return Ok(Exit::Done);
     }
     control(primary, ArchiveAction::HandOver).await?;
-    let archive = wait_while(primary, ArchiveRole::HandingOver, patience).await?;
+    let archive = wait_while(primary, ArchiveRole::HandingOver, patience, output).await?;
     match (archive.role, standby) {
         (Some(ArchiveRole::HandedOver | ArchiveRole::Retired), Some(standby)) => {
             let request = PromoteStandbyRequest {
@@ -82,7 +82,15 @@ pub(crate) async fn hand_over(
             };
             let promoted = promote(&standby, request, global.output, output).await;
             if promoted.is_err() {
-                output.note("the primary accepts no writes: repeat this command, or run `flotilla cluster handover --cancel`");
+                // If the standby has taken the archive over all the same, the primary stays closed.
+                match cancel(primary, patience, output).await {
+                    Ok(()) => {
+                        output.note("the handover was canceled, and the primary accepts writes")
+                    }
+                    Err(error) => {
+                        output.note(format_args!("the primary accepts no writes: {error}"))
+                    }
+                }
             }
             promoted?;
         }
@@ -104,7 +112,7 @@ pub(crate) async fn hand_over(
             });
         }
         _ => {
-            cancel(primary, patience).await?;
+            cancel(primary, patience, output).await?;
             return Err(failure(
                 "the handover was canceled, and this cluster accepts writes",
                 &archive,
@@ -141,9 +149,13 @@ fn require_ready(
     Ok(())
 }
 
-async fn cancel(primary: &Admin, patience: Duration) -> Result<(), CommandError> {
+async fn cancel(
+    primary: &Admin,
+    patience: Duration,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     control(primary, ArchiveAction::CancelHandover).await?;
-    let archive = wait_while(primary, ArchiveRole::Opening, patience).await?;
+    let archive = wait_while(primary, ArchiveRole::Opening, patience, output).await?;
     match archive.role {
         Some(ArchiveRole::Primary) | None => Ok(()),
         Some(ArchiveRole::Retired) => Err(CommandError::Check {
@@ -173,11 +185,14 @@ async fn wait_while(
     admin: &Admin,
     role: ArchiveRole,
     patience: Duration,
+    output: &mut Output,
 ) -> Result<ArchiveDescription, CommandError> {
     let mut begun_at = Instant::now();
+    let mut shown_step = None;
     loop {
         let archive = describe(admin).await?;
-        // The listing of a large archive takes long.
+        show_step(archive.takeover.clone(), &mut shown_step, output);
+        // The check of a large archive takes long.
         if archive.state == ArchiveState::Current {
             begun_at = Instant::now();
         }

@@ -9,10 +9,10 @@ use std::time::Duration;
 use clap::Args;
 use flotilla_batch::RecordBatch;
 use flotilla_client::internal::backups::{
-    Backups, Cut, DescribeTakeoverRequest, PartitionCut, ReadStoredRequest, TakeCutRequest,
-    TopicCut, scheduled_topic,
+    Backups, Cut, DescribeTakeoverRequest, PartitionCut, ReadStoredRequest, SCHEDULED_ID_HEADER,
+    TakeCutRequest, TopicCut, schedule_dead_letter_topic, scheduled_topic,
 };
-use flotilla_client::{ConsumerRecord, PartitionIndex, TopicName};
+use flotilla_client::{ConsumerRecord, Header, PartitionIndex, TopicName};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
@@ -24,6 +24,7 @@ use crate::records::RecordJson;
 
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+const SCHEDULED_FOLDER: &str = "scheduled";
 
 #[derive(Args, Clone, Debug)]
 pub struct LostRecordsArgs {
@@ -50,14 +51,27 @@ pub(super) async fn run(args: LostRecordsArgs, context: Context<'_>) -> Result<E
     let Context { global, output, .. } = context;
     let backups = Backups::new(&global.admin().await?);
     let takeover = backups.call(&DescribeTakeoverRequest {}).await;
-    let continued = takeover
-        .map_err(CommandError::cluster("find the point of the takeover"))?
-        .topics;
+    let takeover = takeover.map_err(CommandError::cluster("find the point of the takeover"))?;
+    let continued = &takeover.topics;
     let cut = wait_for_leaders(&backups).await?;
     let created = DirBuilder::new().mode(0o700).create(&args.directory);
     created.map_err(CommandError::cannot_create(&args.directory))?;
     let mut exit = Exit::Done;
     let mut files = Vec::new();
+    for damaged in &takeover.damage {
+        output.note(format_args!("warning: the successor lacks {}. They are not saved here: run `flotilla backup` before you empty these disks", damaged.description));
+        exit = Exit::Partial;
+    }
+    let is_intact = |topic: &TopicCut| {
+        takeover
+            .damage
+            .iter()
+            .all(|damaged| damaged.topic_id != topic.id)
+    };
+    let schedule = continued
+        .iter()
+        .find(|topic| topic.name == scheduled_topic().as_str() && is_intact(topic));
+    let schedule = schedule.map_or(&[][..], |topic| &topic.partitions);
     for topic in &cut.topics {
         let kept = continued.iter().find(|kept| kept.id == topic.id);
         let kept = kept.map_or(&[][..], |kept| &kept.partitions);
@@ -74,12 +88,21 @@ pub(super) async fn run(args: LostRecordsArgs, context: Context<'_>) -> Result<E
             ));
             exit = Exit::Partial;
         }
-        files.extend(save_topic(&backups, topic, kept, &args.directory).await?);
+        let [lost, scheduled] =
+            save_topic(&backups, topic, kept, schedule, &args.directory).await?;
+        files.extend(lost.finish()?);
+        if let Some(saved) = scheduled.finish()? {
+            output.note(format_args!(
+                "{} has {} records of scheduled messages that the successor publishes itself",
+                saved.file.display(),
+                saved.records
+            ));
+        }
     }
     match global.output {
         OutputFormat::Json => output.json(&serde_json::json!({ "topics": files }))?,
         OutputFormat::Table if files.is_empty() && exit == Exit::Partial => {
-            output.line("no record was lost in the partitions that have a leader")?;
+            output.line("no record was lost, apart from those that the warnings concern")?;
         }
         OutputFormat::Table if files.is_empty() => output.line("no record was lost")?,
         OutputFormat::Table => {
@@ -122,18 +145,23 @@ fn end_sum(partitions: &[PartitionCut]) -> u64 {
         .sum()
 }
 
+/// Returns the files of the lost records, and of those that the successor publishes again.
 async fn save_topic(
     backups: &Backups,
     topic: &TopicCut,
     kept: &[PartitionCut],
+    schedule: &[PartitionCut],
     directory: &Path,
-) -> Result<Option<SavedFile>, CommandError> {
-    let mut file = TopicFile {
-        topic: TopicName::parse(&topic.name).map_err(unreadable)?,
-        path: directory.join(format!("{}.jsonl", topic.name)),
-        writer: None,
-        records: 0,
-    };
+) -> Result<[TopicFile; 2], CommandError> {
+    let name = TopicName::parse(&topic.name).map_err(unreadable)?;
+    let has_letters = name == schedule_dead_letter_topic();
+    let [mut lost, mut scheduled] =
+        [directory.to_owned(), directory.join(SCHEDULED_FOLDER)].map(|folder| TopicFile {
+            topic: name.clone(),
+            path: folder.join(format!("{name}.jsonl")),
+            writer: None,
+            records: 0,
+        });
     for (index, own) in (0..).zip(&topic.partitions) {
         let kept = kept.get(index as usize).cloned().unwrap_or_default();
         let first_lost = kept
@@ -157,14 +185,36 @@ async fn save_topic(
             )))?;
             for stored in read.batches {
                 let batch = RecordBatch::parse(stored.batch).map_err(unreadable)?;
-                if is_lost(&batch, &kept) {
-                    file.add(PartitionIndex::new(index), &batch)?;
+                if !is_lost(&batch, &kept) {
+                    continue;
+                }
+                // A consumer may have copied the header of a scheduled message into a record of its own.
+                let is_of_job = batch
+                    .producer()
+                    .is_some_and(|producer| producer.id.token().is_some());
+                for record in batch.records().map_err(unreadable)? {
+                    let is_repeated =
+                        (is_of_job || has_letters) && is_published_again(&record.headers, schedule);
+                    let file = if is_repeated {
+                        &mut scheduled
+                    } else {
+                        &mut lost
+                    };
+                    file.add(&ConsumerRecord {
+                        topic: name.clone(),
+                        partition: PartitionIndex::new(index),
+                        offset: record.offset,
+                        timestamp: record.timestamp,
+                        key: record.key,
+                        value: record.value,
+                        headers: record.headers,
+                    })?;
                 }
             }
             request.offset = read.next_offset.max(read.log_start);
         }
     }
-    file.finish()
+    Ok([lost, scheduled])
 }
 
 /// The successor has aborted the transactions that were open at its point.
@@ -174,6 +224,26 @@ fn is_lost(batch: &RecordBatch, kept: &PartitionCut) -> bool {
     batch.base_offset().get() >= *open_from.unwrap_or(&kept.end_offset)
 }
 
+/// Whether a scheduled message was waiting at the point, so that the successor publishes it too. `schedule` has the partitions of
+/// the waiting messages at that point.
+fn is_published_again(headers: &[Header], schedule: &[PartitionCut]) -> bool {
+    scheduled_position(headers).is_some_and(|(partition, offset)| {
+        schedule
+            .get(partition)
+            .is_some_and(|kept| offset < kept.end_offset)
+    })
+}
+
+/// The partition and the offset at which a scheduled message was stored.
+fn scheduled_position(headers: &[Header]) -> Option<(usize, u64)> {
+    let header = headers
+        .iter()
+        .rfind(|header| header.key == SCHEDULED_ID_HEADER)?;
+    let id = std::str::from_utf8(header.value.as_deref()?).ok()?;
+    let (partition, offset) = id.split_once('-')?;
+    Some((partition.parse().ok()?, offset.parse().ok()?))
+}
+
 fn unreadable(error: impl std::fmt::Display) -> CommandError {
     CommandError::Check {
         message: format!("the response of the cluster cannot be read: {error}"),
@@ -181,31 +251,24 @@ fn unreadable(error: impl std::fmt::Display) -> CommandError {
 }
 
 impl TopicFile {
-    fn add(&mut self, partition: PartitionIndex, batch: &RecordBatch) -> Result<(), CommandError> {
+    fn add(&mut self, record: &ConsumerRecord) -> Result<(), CommandError> {
+        self.write(record)
+            .map_err(CommandError::cannot_write(&self.path))
+    }
+
+    fn write(&mut self, record: &ConsumerRecord) -> std::io::Result<()> {
         let writer = match &mut self.writer {
             Some(writer) => writer,
-            absent => absent.insert(BufWriter::new(
-                File::create(&self.path).map_err(CommandError::cannot_write(&self.path))?,
-            )),
+            absent => {
+                if let Some(folder) = self.path.parent() {
+                    std::fs::create_dir_all(folder)?;
+                }
+                absent.insert(BufWriter::new(File::create(&self.path)?))
+            }
         };
-        for record in batch.records().map_err(unreadable)? {
-            let record = ConsumerRecord {
-                topic: self.topic.clone(),
-                partition,
-                offset: record.offset,
-                timestamp: record.timestamp,
-                key: record.key,
-                value: record.value,
-                headers: record.headers,
-            };
-            let written = serde_json::to_writer(&mut *writer, &RecordJson::from(&record))
-                .map_err(std::io::Error::from);
-            written
-                .and_then(|()| writeln!(writer))
-                .map_err(CommandError::cannot_write(&self.path))?;
-            self.records += 1;
-        }
-        Ok(())
+        serde_json::to_writer(&mut *writer, &RecordJson::from(record))?;
+        self.records += 1;
+        writeln!(writer)
     }
 
     /// The disks of the cluster are emptied next, so the file must be durable.
@@ -220,5 +283,31 @@ impl TopicFile {
             records: self.records,
             file: self.path,
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_messages_that_were_scheduled_before_the_point_are_published_again() {
+        let schedule = [0, 5].map(|end_offset| PartitionCut {
+            end_offset,
+            ..PartitionCut::default()
+        });
+        for (id, expected) in [
+            ("1-4", true),
+            ("1-5", false),
+            ("0-0", false),
+            ("2-0", false),
+            ("x", false),
+        ] {
+            let header = Header {
+                key: SCHEDULED_ID_HEADER.to_owned(),
+                value: Some(id.into()),
+            };
+            assert_eq!(is_published_again(&[header], &schedule), expected, "{id}");
+        }
     }
 }

@@ -177,6 +177,7 @@ impl RunningNode {
     /// Stops all parts in order. Each step has a timeout, after which the next one starts.
     pub(super) async fn stop(self, limits: StopConfig) {
         self.client_port.stop_accepting();
+        self.broker.save_last_point().await;
         self.broker.shutdown().await;
         // The broker has ended its streams. Only responses that clients do not read can remain.
         self.client_port.finish(PORT_CLOSE_TIMEOUT).await;

@@ -4,9 +4,10 @@
 use std::sync::Arc;
 
 use flotilla_types::limits::REPLICATION_FACTOR_MAX;
-use flotilla_types::{NodeId, RaftGroupId, TopicName};
+use flotilla_types::{NodeId, RaftGroupId, Timestamp, TopicId, TopicName};
 
 use super::{ChosenReplicas, NewFactor, ReplicaCommand, Zone};
+use crate::limits::TOPIC_ADDITIONS_MAX;
 use crate::metadata::apply::Effect;
 use crate::metadata::moves::refuse_fuller_node;
 use crate::metadata::{MetadataChange, MetadataOutcome, MetadataRejection, MetadataState};
@@ -18,6 +19,10 @@ impl MetadataState {
     ) -> Effect {
         match command {
             ReplicaCommand::SetZone { node, zone } => self.set_zone(*node, zone.as_ref()),
+            ReplicaCommand::SetAbsent(nodes) => {
+                self.absent_nodes = nodes.iter().copied().collect();
+                Ok((MetadataOutcome::DoneTogether, Some(MetadataChange::Zones)))
+            }
             ReplicaCommand::CreateTopic {
                 name,
                 replicas,
@@ -28,6 +33,9 @@ impl MetadataState {
                 total,
                 replicas,
             } => self.add_chosen_partitions(name, *total, replicas),
+            ReplicaCommand::AnnouncePartitions { topics, now } => {
+                self.announce_partitions(topics, *now)
+            }
             ReplicaCommand::Change {
                 placement_version,
                 duties,
@@ -50,6 +58,27 @@ impl MetadataState {
                 Ok((outcome, change))
             }
         }
+    }
+
+    /// This counts as a change of the subscriptions. A change of the topics would invalidate the plan that adds the partitions.
+    fn announce_partitions(&mut self, topics: &[TopicId], now: Timestamp) -> Effect {
+        for id in topics {
+            let Some(topic) = self.topics.get_mut(id) else {
+                continue;
+            };
+            let times = &mut topic.partitions_added_at;
+            if times.len() >= TOPIC_ADDITIONS_MAX {
+                times.remove(0);
+            }
+            times.push(now);
+            times.sort_unstable();
+        }
+        let version = self.work.version.saturating_add(1);
+        Arc::make_mut(&mut self.work).version = version;
+        Ok((
+            MetadataOutcome::WorkChanged { version },
+            Some(MetadataChange::Work),
+        ))
     }
 
     fn set_zone(&mut self, node: NodeId, zone: Option<&Zone>) -> Effect {

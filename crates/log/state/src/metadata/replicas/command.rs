@@ -1,7 +1,7 @@
 //! The commands about zones and replication factors, and their encoding. The numbers of variants and fields must never
 //! change.
 
-use flotilla_types::{NodeId, RaftGroupId, TopicId, TopicName};
+use flotilla_types::{NodeId, RaftGroupId, Timestamp, TopicId, TopicName};
 use minicbor::{Decode, Encode};
 
 use super::Zone;
@@ -15,6 +15,8 @@ use crate::metadata::{FormatLevel, NodeDuty};
 pub enum ReplicaCommand {
     /// Registers the zone of a node, or that it has none. No replica moves.
     SetZone { node: NodeId, zone: Option<Zone> },
+    /// Names the nodes on which the majority of a new group must not depend. From [`ReplicaCommand::ABSENCE_LEVEL`] on.
+    SetAbsent(Vec<NodeId>),
     /// Creates a topic whose replication factor stays the same when the cluster grows.
     CreateTopic {
         name: TopicName,
@@ -26,6 +28,11 @@ pub enum ReplicaCommand {
         name: TopicName,
         total: u32,
         replicas: Vec<Vec<NodeId>>,
+    },
+    /// Records that these topics are about to get more partitions. From [`ReplicaCommand::ANNOUNCEMENT_LEVEL`] on.
+    AnnouncePartitions {
+        topics: Vec<TopicId>,
+        now: Timestamp,
     },
     /// Like [`ChangePlacement`](crate::metadata::MetadataCommand::ChangePlacement), together with replication factors.
     Change {
@@ -61,6 +68,8 @@ pub struct NewFactor {
 
 impl ReplicaCommand {
     pub const LEVEL: FormatLevel = FormatLevel::new(2);
+    pub const ANNOUNCEMENT_LEVEL: FormatLevel = FormatLevel::new(4);
+    pub const ABSENCE_LEVEL: FormatLevel = FormatLevel::new(4);
 }
 
 #[derive(Encode, Decode)]
@@ -104,6 +113,15 @@ pub(in crate::metadata) enum ReplicaCommandBody {
         #[n(2)]
         replicas: Vec<Vec<u64>>,
     },
+    #[n(4)]
+    SetAbsent(#[n(0)] Vec<u64>),
+    #[n(5)]
+    AnnouncePartitions {
+        #[n(0)]
+        topics: Vec<u64>,
+        #[n(1)]
+        now_ms: i64,
+    },
 }
 
 #[derive(Encode, Decode)]
@@ -122,6 +140,7 @@ pub(in crate::metadata) enum ChosenReplicasBody {
 impl ReplicaCommandBody {
     pub(in crate::metadata) fn from_command(command: ReplicaCommand) -> Self {
         match command {
+            ReplicaCommand::SetAbsent(nodes) => Self::SetAbsent(node_numbers(nodes)),
             ReplicaCommand::SetZone { node, zone } => Self::SetZone {
                 node: node.get(),
                 zone: zone.as_ref().map(Zone::to_string),
@@ -143,6 +162,10 @@ impl ReplicaCommandBody {
                 name: name.to_string(),
                 total,
                 replicas: replicas.into_iter().map(node_numbers).collect(),
+            },
+            ReplicaCommand::AnnouncePartitions { topics, now } => Self::AnnouncePartitions {
+                topics: topics.into_iter().map(TopicId::get).collect(),
+                now_ms: now.as_millis(),
             },
             ReplicaCommand::Change {
                 placement_version,
@@ -168,6 +191,7 @@ impl ReplicaCommandBody {
         what: &'static str,
     ) -> Result<ReplicaCommand, DecodeError> {
         Ok(match self {
+            Self::SetAbsent(nodes) => ReplicaCommand::SetAbsent(node_ids(nodes)),
             Self::SetZone { node, zone } => ReplicaCommand::SetZone {
                 node: NodeId::new(node),
                 zone: Zone::decode(what, zone.as_deref())?,
@@ -189,6 +213,10 @@ impl ReplicaCommandBody {
                 name: parse_name(&name)?,
                 total,
                 replicas: replicas.into_iter().map(node_ids).collect(),
+            },
+            Self::AnnouncePartitions { topics, now_ms } => ReplicaCommand::AnnouncePartitions {
+                topics: topics.into_iter().map(TopicId::new).collect(),
+                now: Timestamp::from_millis(now_ms),
             },
             Self::Change {
                 placement_version,

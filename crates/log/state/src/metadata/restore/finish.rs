@@ -230,6 +230,8 @@ fn succeed(state: &mut MetadataState, saved: &MetadataState, plan: &RestorePlan,
     if promotion.is_some() {
         info.standing = ArchiveStanding::Opening;
         info.promotion = promotion;
+        info.promotion_report
+            .clone_from(&state.archive_info.promotion_report);
     }
     state.archive_info = Arc::new(info);
     let work = Arc::make_mut(&mut state.work);

@@ -19,8 +19,8 @@ use minicbor::{Decode, Encode};
 
 use super::apply::Effect;
 use super::{
-    MetadataChange, MetadataOutcome, MetadataRejection, MetadataState, Promotion, SubjectCommand,
-    Topic,
+    FormatLevel, MetadataChange, MetadataOutcome, MetadataRejection, MetadataState, Promotion,
+    SubjectCommand, Topic,
 };
 use crate::image_parts::{ImagePart, ImageParts};
 use crate::limits::RECOVERIES_MAX;
@@ -88,6 +88,27 @@ pub struct RestoreSource {
     /// A promotion pauses nothing.
     #[n(4)]
     pub promotion: Option<Promotion>,
+    /// Set if the last step must first take the archive over. From format level 4 on.
+    #[n(5)]
+    pub takeover: Option<Takeover>,
+}
+
+/// How the archive must end for a restore to take it over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Takeover {
+    /// The origin of the cluster that has written the last point.
+    #[n(0)]
+    pub writer: u64,
+    /// The number of that point, unless the cluster may go on writing.
+    #[n(1)]
+    pub last_point: Option<u64>,
+    /// The number of the recovery that follows it.
+    #[n(2)]
+    pub recovery: u32,
+}
+
+impl Takeover {
+    pub const LEVEL: FormatLevel = FormatLevel::new(4);
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -147,6 +168,21 @@ impl Restore {
     pub fn hidden_name(&self, topic: &RestoredTopic) -> TopicName {
         let name = format!("{HIDDEN_PREFIX}{:x}.{}", self.id(), topic.id);
         TopicName::parse(&name).expect("invariant: this is a topic name")
+    }
+
+    /// A resumed restore has looked at the archive again.
+    fn with_takeover(&self, takeover: Takeover) -> Result<Self, MetadataRejection> {
+        let mut restore = self.clone();
+        let plan = restore.plan.as_mut().ok_or(CANCELED)?;
+        if plan.scope != RestoreScope::Cluster(takeover.recovery) {
+            return Err(invalid(
+                "another cluster has taken the archive over since the restore began",
+            ));
+        }
+        if let Some(source) = &mut plan.source {
+            source.takeover = Some(takeover);
+        }
+        Ok(restore)
     }
 }
 
@@ -240,6 +276,9 @@ impl MetadataState {
     fn begun(&self, restore: &Restore, plan: &RestorePlan) -> Result<Self, MetadataRejection> {
         let mut state = self.clone();
         if restore.plan.is_some() {
+            if let Some(takeover) = plan.source.and_then(|source| source.takeover) {
+                state.restore = Some(restore.with_takeover(takeover)?.into());
+            }
             return Ok(state);
         }
         let saved = restore.saved()?;

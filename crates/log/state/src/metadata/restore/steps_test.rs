@@ -1,12 +1,18 @@
-use flotilla_types::{FoundingId, SchemaId, SchemaType, SubjectName, Timestamp};
+use flotilla_types::{FoundingId, NodeId, SchemaId, SchemaType, SubjectName, Timestamp};
 use proptest::prelude::*;
 
 use super::super::test_commands::{add_key, cluster, create, delete, name};
-use super::super::{FormatLevel, MetadataCommand, NewSchema, Registration, SchemaDigest};
+use super::super::{
+    FormatLevel, MetadataCommand, NewSchema, Registration, ReplicaCommand, SchemaDigest,
+};
 use super::*;
 
 fn founded(number: u64) -> MetadataState {
-    let mut state = cluster(1);
+    founded_with(1, number)
+}
+
+fn founded_with(nodes: u64, number: u64) -> MetadataState {
+    let mut state = cluster(nodes);
     apply(
         &mut state,
         &MetadataCommand::RaiseFormatLevel {
@@ -107,6 +113,20 @@ proptest! {
         prop_assert_eq!(ids(&state), ids(&saved()));
         prop_assert_eq!((state.access_keys().len(), state.last_recovery(), state.unfinished_restore()), (1, 1, None));
         prop_assert!(state.next_topic() > saved().next_topic());
+    }
+
+    #[test]
+    fn new_and_restored_partitions_have_a_majority_that_runs(absent in prop::collection::btree_set(1_u64..=5, 0..=2), factor in 1_u32..=5) {
+        let mut state = founded_with(5, 1);
+        let absent = Vec::from_iter(absent.into_iter().map(NodeId::new));
+        let commands = [MetadataCommand::Replicas(ReplicaCommand::SetAbsent(absent.clone())), create("new", 5, factor)];
+        for command in commands.iter().chain(&steps(1, RestoreScope::Topics)) {
+            prop_assert!(apply(&mut state, command));
+        }
+        for placed in state.placements() {
+            let down = placed.replicas.iter().filter(|node| absent.contains(node)).count();
+            prop_assert!(2 * down < placed.replicas.len());
+        }
     }
 }
 

@@ -40,6 +40,8 @@ pub struct ArchiveDescription {
     pub promotion_bytes: u64,
     /// Identifies this cluster, or on a standby the one that has written the last point.
     pub primary_id: Option<u64>,
+    /// For administrators: the step of a handover or a promotion that runs, or why the last one has failed.
+    pub takeover: Option<String>,
 }
 
 /// What a cluster is to its archive.
@@ -175,6 +177,7 @@ fn read_archive(response: v1::DescribeArchiveResponse) -> ArchiveDescription {
         waiting_bytes: response.waiting_bytes,
         requests: response.requests,
         errors: response.errors,
+        takeover: response.takeover,
         problems: response.problems,
         partitions: partitions.collect(),
     }
