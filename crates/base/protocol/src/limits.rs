@@ -85,3 +85,7 @@ const _: () = assert!(BATCH_BYTES_MAX < GRPC_MESSAGE_BYTES_MAX);
 pub const CUT_BYTES_MAX: usize = 256 << 20;
 /// Maximum size of one part of an image that a restore sends, in bytes.
 pub const IMAGE_PART_BYTES_MAX: usize = 4 << 20;
+
+/// Time after partitions were added in which producers can move their keys without losing the order by key, in milliseconds.
+/// Kafka's producers look for new partitions every 5 minutes by default.
+pub const KEY_MOVE_MS_MAX: u32 = 6 * 60 * 1_000;

@@ -37,6 +37,7 @@ mod later_settings;
 mod limits;
 mod manifests;
 pub mod notation;
+mod order_warning;
 mod output;
 mod pace;
 mod promotion;

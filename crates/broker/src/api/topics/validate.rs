@@ -5,6 +5,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::MetadataCommand;
 use flotilla_types::TopicName;
 
+use super::order_warnings::order_warnings;
 use super::service::TopicService;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
@@ -47,6 +48,12 @@ impl LocalCall for v1::ValidateTopicChangeRequest {
         };
         service.node().allow_retention_change(&origin, &command)?;
         service.rehearse(&command)?;
-        Ok(v1::ValidateTopicChangeResponse {})
+        let warnings = match &command {
+            MetadataCommand::AddPartitions { name, total } => {
+                order_warnings(&service.node().state(), name, *total)
+            }
+            _ => Vec::new(),
+        };
+        Ok(v1::ValidateTopicChangeResponse { warnings })
     }
 }

@@ -67,7 +67,7 @@ pub(crate) struct TopicBody {
     config: BTreeMap<String, String>,
     /// Partitions, sorted by number.
     partitions: Vec<PartitionBody>,
-    /// Risks of the replicas that were chosen for a new topic. Missing if there are none.
+    /// Risks of the replicas that were chosen for a new topic, or of more partitions for the order of messages. Missing if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     warnings: Option<Vec<String>>,
 }
@@ -96,6 +96,9 @@ pub(crate) struct TopicChangeBody {
     #[serde(default)]
     #[schema(minimum = 1, maximum = 4_096)]
     partitions: Option<u32>,
+    /// With `partitions` alone: change nothing, and return the present topic with the warnings of the change.
+    #[serde(default)]
+    dry_run: bool,
 }
 
 impl From<TopicSummary> for TopicLine {
@@ -246,11 +249,21 @@ pub(crate) async fn change(
         );
         return Err(Problem::invalid(detail));
     }
+    if body.dry_run && changes_config {
+        return Err(Problem::invalid(
+            "dry_run applies only to partitions: leave out config",
+        ));
+    }
+    let partitions = body.partitions.filter(|wanted| *wanted as usize != count);
+    let warnings = match partitions {
+        Some(partitions) => admin.preview_add_partitions(&topic, partitions).await?,
+        None => Vec::new(),
+    };
     if changes_config {
         described = admin.alter_topic(&topic, config.set, config.reset).await?;
     }
-    if let Some(partitions) = body.partitions
-        && partitions as usize != count
+    if let Some(partitions) = partitions
+        && !body.dry_run
     {
         let added = admin.add_partitions(&topic, partitions).await;
         described = added.map_err(|error| {
@@ -261,7 +274,10 @@ pub(crate) async fn change(
             }
         })?;
     }
-    Ok(Json(described.into()))
+    Ok(Json(TopicBody {
+        warnings: (!warnings.is_empty()).then_some(warnings),
+        ..TopicBody::from(described)
+    }))
 }
 
 /// Delete a topic with its records.

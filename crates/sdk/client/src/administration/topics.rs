@@ -163,19 +163,33 @@ impl Admin {
         name: &TopicName,
         partitions: u32,
     ) -> Result<(), ClientError> {
+        self.preview_add_partitions(name, partitions)
+            .await
+            .map(drop)
+    }
+
+    /// Like [`Self::validate_add_partitions`], and returns warnings about the subscriptions that keep an order.
+    pub async fn preview_add_partitions(
+        &self,
+        name: &TopicName,
+        partitions: u32,
+    ) -> Result<Vec<String>, ClientError> {
         let name = name.to_string();
         let request = v1::AddPartitionsRequest { name, partitions };
-        self.validate_topic_change(Change::AddPartitions(request))
+        self.preview_topic_change(Change::AddPartitions(request))
             .await
     }
 
     async fn validate_topic_change(&self, change: Change) -> Result<(), ClientError> {
+        self.preview_topic_change(change).await.map(drop)
+    }
+
+    async fn preview_topic_change(&self, change: Change) -> Result<Vec<String>, ClientError> {
         let request = v1::ValidateTopicChangeRequest {
             change: Some(change),
         };
         let call = Call::new(&request).map_error(explain_unsupported);
-        self.core.call(Repeat::ReadOnly, call).await?;
-        Ok(())
+        Ok(self.core.call(Repeat::ReadOnly, call).await?.warnings)
     }
 
     pub(crate) async fn descriptions(
@@ -237,6 +251,7 @@ impl Admin {
             partitions,
         };
         let response = self.core.call(Repeat::IfDefinite, request).await?;
+        self.core.metadata.expire();
         read_topic(response.topic)
     }
 

@@ -70,7 +70,7 @@ pub struct RebalanceArgs {
 pub(crate) struct ChangeArgs {
     /// Show the changes without making them
     #[arg(long, conflicts_with = "wait")]
-    dry_run: bool,
+    pub(crate) dry_run: bool,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,

@@ -250,7 +250,7 @@ async fn request_change(
         }
     }
     if let (Ok(plan), true) = (&applied, options.dry_run) {
-        plan::warn(plan, output);
+        plan::warn(plan, admin, output).await;
     }
     applied.map_err(CommandError::cluster_with_hint(
         operation,

@@ -3,12 +3,12 @@
 use std::fmt;
 
 use flotilla_client::admin::{QuotaChanges, WorkChange};
-use flotilla_client::{AppliedManifest, FieldChange, TopicChange, TopicChangeKind};
+use flotilla_client::{Admin, AppliedManifest, FieldChange, TopicChange, TopicChangeKind};
 use serde_json::{Value, json};
 
 use crate::error::CommandError;
 use crate::output::one_line;
-use crate::{Output, factor_warning};
+use crate::{Output, factor_warning, order_warning};
 
 /// The response of the cluster to a topics file.
 pub(super) struct Changes {
@@ -85,8 +85,8 @@ pub(super) fn print(all: &Changes, output: &mut Output) -> Result<(), CommandErr
     ))
 }
 
-/// Warns of replication factors that are even or become smaller, and of quotas that limit nobody.
-pub(super) fn warn(all: &Changes, output: &mut Output) {
+/// Warns of replication factors that are even or become smaller, of added partitions, and of quotas that limit nobody.
+pub(super) async fn warn(all: &Changes, admin: &Admin, output: &mut Output) {
     for change in &all.quotas.changes {
         if let Some(warning) = &change.warning {
             output.note(format_args!(
@@ -106,6 +106,20 @@ pub(super) fn warn(all: &Changes, output: &mut Output) {
             && let Some(after) = number(&field.after)
         {
             factor_warning::note(&change.topic, number(&field.before), after, output);
+        }
+        let partitions = change
+            .fields
+            .iter()
+            .find(|field| field.name == "partitions");
+        if let Some(field) = partitions
+            && field.before.is_some()
+            && let Some(after) = number(&field.after)
+            && let Err(error) = order_warning::note(&change.topic, after, admin, output).await
+        {
+            output.note(format_args!(
+                "warning: cannot check whether the subscriptions of topic {} keep their order: {error}",
+                change.topic
+            ));
         }
     }
 }

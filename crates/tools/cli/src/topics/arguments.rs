@@ -74,7 +74,7 @@ pub struct DescribeArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-#[command(group = ArgGroup::new("moves").args(["dry_run", "yes", "wait"]).multiple(true).conflicts_with_all(["config", "reset", "partitions"]))]
+#[command(group = ArgGroup::new("moves").args(["dry_run", "yes", "wait"]).multiple(true).conflicts_with_all(["config", "reset"]))]
 pub struct AlterArgs {
     /// Name of the topic
     #[arg(value_name = "NAME", value_parser = TopicName::parse)]
@@ -85,11 +85,11 @@ pub struct AlterArgs {
     /// Configuration key to reset to its default; can be repeated
     #[arg(long, value_name = "KEY")]
     pub(super) reset: Vec<String>,
-    /// New number of partitions; it can only increase
-    #[arg(long, value_name = "N")]
+    /// New number of partitions; it can only increase. With --dry-run, only shows the risks for the order of messages
+    #[arg(long, value_name = "N", conflicts_with_all = ["yes", "wait"])]
     pub(super) partitions: Option<u32>,
     /// New number of replicas of each partition, as with `cluster set-replication-factor`. Only this option can be
-    /// combined with --dry-run, --yes and --wait
+    /// combined with --yes and --wait
     #[arg(long, value_name = "N", conflicts_with_all = ["config", "reset", "partitions"])]
     pub(super) replication_factor: Option<u32>,
     #[command(flatten)]

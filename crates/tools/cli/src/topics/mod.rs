@@ -21,7 +21,7 @@ use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::transactions::note_blocking;
 use crate::values::KeyValue;
-use crate::{Exit, Output, cluster, factor_warning, later_settings};
+use crate::{Exit, Output, cluster, factor_warning, later_settings, order_warning};
 use arguments::{AlterArgs, Before, DeleteArgs, DeleteRecordsArgs, DescribeArgs};
 
 pub(crate) use arguments::TopicCommand;
@@ -260,6 +260,16 @@ async fn alter(
     }
     if let Some(partitions) = args.partitions {
         let operation = format!("increase topic {name} to {partitions} partitions");
+        // Its error counts only in a dry run, because the first release has no preview.
+        let previewed = order_warning::note(&name, partitions, admin, output).await;
+        if args.change.dry_run {
+            previewed.map_err(CommandError::cluster(operation))?;
+            if format == OutputFormat::Json {
+                output.json(&serde_json::json!({"name": name.as_str(), "partitions": partitions, "applied": false}))?;
+            }
+            output.note("nothing was changed");
+            return Ok(Exit::Done);
+        }
         match (admin.add_partitions(&name, partitions).await, configures) {
             (Ok(topic), _) => altered = Some(topic),
             (Err(error), false) => return Err(CommandError::cluster(operation)(error)),
