@@ -29,6 +29,8 @@ const LINGER: Duration = Duration::from_millis(1);
 const WAITING_MAX: usize = 10_000;
 /// Maximum number of publications in one request.
 const REQUEST_PUBLICATIONS_MAX: usize = 1_000;
+/// Interval at which a queue checks whether those from before an addition of partitions are empty.
+const KEY_MOVE_INTERVAL: Duration = Duration::from_millis(20);
 
 type Outcome = Result<Published, ClientError>;
 
@@ -62,6 +64,8 @@ enum Route {
 struct BatchKey {
     partition: PartitionName,
     is_identified: bool,
+    /// The number of partitions among which the partition was chosen.
+    partition_count: u32,
 }
 
 #[derive(Default)]
@@ -134,11 +138,19 @@ impl Publisher {
         &self,
         mut publication: Publication,
     ) -> Result<oneshot::Receiver<Outcome>, ClientError> {
-        let partition = self.client.partition_of(&publication).await?;
+        let topic = &publication.record.topic;
+        let (partition, partition_count) = loop {
+            let count = self.client.partition_count(topic).await?;
+            let partition = self.client.partition_of(&publication).await?;
+            if self.client.partition_count(topic).await? == count {
+                break (partition, count);
+            }
+        };
         publication.record.partition = Some(partition);
         let key = BatchKey {
             partition: PartitionName::new(publication.record.topic.clone(), partition),
             is_identified: publication.message_id.is_some(),
+            partition_count,
         };
         let (reply, outcome) = oneshot::channel();
         let mut waiting = self.batches.waiting.lock();
@@ -162,6 +174,16 @@ impl Publisher {
     }
 }
 
+impl Batches {
+    /// Whether publications wait that were placed before partitions were added. Later ones of their keys must not overtake them.
+    fn has_earlier(&self, key: &BatchKey) -> bool {
+        self.waiting.lock().keys().any(|other| {
+            other.partition_count < key.partition_count
+                && other.partition.topic == key.partition.topic
+        })
+    }
+}
+
 fn overloaded(name: &PartitionName) -> ClientError {
     let message =
         format!("too many records for {name} are waiting ({WAITING_MAX}): try again in a moment");
@@ -170,6 +192,12 @@ fn overloaded(name: &PartitionName) -> ClientError {
 
 /// Sends the publications of a queue until it is empty.
 async fn send_waiting(client: Client, batches: Weak<Batches>, key: BatchKey) {
+    while batches
+        .upgrade()
+        .is_some_and(|batches| batches.has_earlier(&key))
+    {
+        tokio::time::sleep(KEY_MOVE_INTERVAL).await;
+    }
     loop {
         let Some(batches) = batches.upgrade() else {
             return;

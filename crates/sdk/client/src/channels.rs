@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::error::Error;
 use std::fmt;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flotilla_compute::Share;
@@ -14,7 +14,7 @@ use flotilla_protocol::limits::{
     GRPC_KEEPALIVE_TIMEOUT_MS, GRPC_STREAM_WINDOW_BYTES,
 };
 use flotilla_protocol::{ApiError, ClusterOrigin, ErrorReason, ReadMode};
-use flotilla_types::ErrorCode;
+use flotilla_types::{ErrorCode, TopicName};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -36,10 +36,15 @@ const USER_AGENT: &str = concat!("flotilla-client/", env!("CARGO_PKG_VERSION"));
 /// first use. See [`endpoint`] for the settings that nodes expect.
 pub type ChannelFactory = Arc<dyn Fn(&str) -> Result<NodeChannel, ClientError> + Send + Sync>;
 
+/// The current number of partitions of a topic.
+type PartitionCounts = Box<dyn Fn(&TopicName) -> Option<u32> + Send + Sync>;
+
 /// The connections of a client with the credentials of one caller.
 pub(crate) struct Channels {
     connections: Arc<Connections>,
     cluster: Arc<ExpectedCluster>,
+    /// Set if the client runs inside a node.
+    pub(crate) local_counts: Arc<OnceLock<PartitionCounts>>,
     caller: Caller,
     read_mode: ReadMode,
 }
@@ -64,6 +69,7 @@ impl Channels {
                 bootstrap: config.bootstrap.clone(),
                 origin: Mutex::default(),
             }),
+            local_counts: Arc::default(),
             caller: Caller::of(config),
             read_mode: ReadMode::Copy,
         }
@@ -101,6 +107,7 @@ impl Channels {
         Self {
             connections: Arc::clone(&self.connections),
             cluster: Arc::clone(&self.cluster),
+            local_counts: Arc::clone(&self.local_counts),
             caller,
             read_mode: self.read_mode,
         }

@@ -4,7 +4,7 @@
 //! recognise a retry only by message ids. Therefore, a request whose outcome is unknown is retried only if
 //! every record in it has a message id.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use bytes::Bytes;
 use flotilla_batch::limits::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
@@ -105,10 +105,19 @@ pub(crate) fn publish(core: &Core, publications: Vec<Publication>) -> BoxFuture<
         let mut outcomes: Vec<Option<Outcome>> = Vec::new();
         let mut requests: BTreeMap<(TopicName, PartitionIndex), Vec<(usize, Publication)>> =
             BTreeMap::new();
+        let mut placed_keys = HashMap::new();
         for (number, publication) in publications.into_iter().enumerate() {
             let publication = publication.with_id_header();
             match choose_partition(core, &publication).await {
-                Ok(partition) => {
+                Ok(mut partition) => {
+                    // Partitions can be added during this loop, and the requests have no order among each other.
+                    if let (None, Some(key)) =
+                        (publication.record.partition, &publication.record.key)
+                    {
+                        let placed =
+                            placed_keys.entry((publication.record.topic.clone(), key.clone()));
+                        partition = *placed.or_insert(partition);
+                    }
                     let key = (publication.record.topic.clone(), partition);
                     requests.entry(key).or_default().push((number, publication));
                     outcomes.push(None);

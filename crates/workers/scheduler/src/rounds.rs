@@ -49,6 +49,7 @@ pub(crate) async fn prepare(
         let mut found = payloads::read(&client, source, offsets.collect()).await?;
         let mut rounds: BTreeMap<PartitionIndex, (Vec<(Id, Offset)>, Records)> = BTreeMap::new();
         let mut lost = Vec::new();
+        let mut placed_keys = BTreeMap::new();
         for (id, offset) in due {
             let message = found.remove(&offset);
             let stored = message.as_ref().and_then(|message| message.record.as_ref());
@@ -60,12 +61,16 @@ pub(crate) async fn prepare(
             };
             // Without a key, the message id determines the partition.
             let publication = Publication { record, message_id };
-            let partition = match client.partition_of(&publication).await {
+            let mut partition = match client.partition_of(&publication).await {
                 Err(error) if error.is_retryable() => return Err(error),
                 // Publishing fails for the same reason, and the message becomes a dead letter.
                 Err(_) => PartitionIndex::new(0),
                 Ok(partition) => partition,
             };
+            // Partitions can be added during this loop, and the rounds have no order among each other.
+            if let (None, Some(key)) = (publication.record.partition, &publication.record.key) {
+                partition = *placed_keys.entry(key.clone()).or_insert(partition);
+            }
             let (messages, records) = rounds.entry(partition).or_default();
             messages.push((id, offset));
             let record = publication.record;

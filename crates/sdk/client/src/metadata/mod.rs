@@ -422,12 +422,24 @@ impl Metadata {
         addresses.into_iter().flatten()
     }
 
+    /// The next use of a topic requests the metadata again.
+    pub(crate) fn expire(&self) {
+        self.known.write().asked_at = None;
+    }
+
     /// The topic, if its cached metadata is recent.
     fn fresh_topic(&self, topic: &TopicName) -> Option<Arc<TopicView>> {
+        let local_count = self
+            .channels
+            .local_counts
+            .get()
+            .and_then(|count_of| count_of(topic));
         let known = self.known.read();
         let is_fresh = known.is_fresh(self.config.metadata_age_max);
         match known.view.topic(topic) {
-            Some(Ok(view)) if is_fresh => Some(Arc::clone(view)),
+            Some(Ok(view)) if is_fresh && local_count <= Some(view.partition_count()) => {
+                Some(Arc::clone(view))
+            }
             _ => None,
         }
     }

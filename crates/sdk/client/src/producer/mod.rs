@@ -111,6 +111,9 @@ impl Producer {
             .topic_with(&record.topic, record.partition, deadline);
         let topic = topic.await?;
         let queues = self.shared.topic_queues(&record.topic);
+        if record.partition.is_none() && record.key.is_some() {
+            queues.move_keys(&topic).await;
+        }
         let partition = queues.choose(&record, &topic)?;
         let partition_queue = self
             .shared

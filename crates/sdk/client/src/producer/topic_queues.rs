@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use flotilla_protocol::ApiError;
 use flotilla_types::PartitionIndex;
@@ -13,12 +14,17 @@ use super::partition_queue::PartitionQueue;
 use super::record::ProducerRecord;
 use crate::cluster_view::TopicView;
 
+/// Separates the append times of a key in its old and its new partition, even if the clocks of their leaders differ.
+const KEY_MOVE_DELAY: Duration = Duration::from_millis(20);
+
 pub(super) struct TopicQueues {
     queues: RwLock<BTreeMap<PartitionIndex, Arc<PartitionQueue>>>,
     /// The current partition for records without a key, modulo the number of partitions.
     sticky: AtomicU32,
     /// Size of the records that were sent to it.
     sticky_bytes: AtomicUsize,
+    /// The number of partitions by which the latest key was placed, or 0 before the first one.
+    partition_count: AtomicU32,
 }
 
 impl TopicQueues {
@@ -27,6 +33,7 @@ impl TopicQueues {
             queues: RwLock::default(),
             sticky: AtomicU32::new(rand::random_range(0..TOPIC_PARTITIONS_MAX)),
             sticky_bytes: AtomicUsize::new(0),
+            partition_count: AtomicU32::new(0),
         }
     }
 
@@ -51,6 +58,22 @@ impl TopicQueues {
 
     pub(super) fn all(&self) -> Vec<Arc<PartitionQueue>> {
         self.queues.read().values().cloned().collect()
+    }
+
+    /// If the number of partitions has changed, waits for the earlier records. Otherwise a key could overtake them in its new partition.
+    pub(super) async fn move_keys(&self, topic: &TopicView) {
+        let before = self.partition_count.load(Ordering::Acquire);
+        if before == topic.partition_count() {
+            return;
+        }
+        if before > 0 {
+            for queue in self.all() {
+                queue.settled(queue.flush()).await;
+            }
+            tokio::time::sleep(KEY_MOVE_DELAY).await;
+        }
+        self.partition_count
+            .store(topic.partition_count(), Ordering::Release);
     }
 
     /// Chooses the partition of a record.
