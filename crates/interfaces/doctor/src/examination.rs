@@ -6,6 +6,7 @@ use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 
 use crate::decoding::{self, UndecodedKeys};
 use crate::findings::{Finding, Findings, Severity};
+use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
 use crate::{
     access_rules, conditions, nodes, placement, recoveries, topics, transactions, visibility, work,
@@ -21,6 +22,7 @@ pub struct Examination {
     keys: Option<Result<Vec<String>, ClientError>>,
     transactions: Result<Vec<TransactionSummary>, ClientError>,
     undecoded_keys: Result<UndecodedKeys, ClientError>,
+    second_queues: Result<SecondQueues, ClientError>,
     /// The kinds of things of which the caller may not describe all.
     partly_hidden: Vec<&'static str>,
     /// Of the caller. `None` if the conditions of the nodes show all quotas.
@@ -61,6 +63,7 @@ impl Examination {
         };
         let survey = survey?;
         Ok(Self {
+            second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             survey,
             nodes,
@@ -86,6 +89,7 @@ impl Examination {
         );
         let survey = survey?;
         Ok(Self {
+            second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             survey,
             nodes: Ok(Vec::new()),
@@ -117,6 +121,9 @@ impl Examination {
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
+        if let Ok(second_queues) = &self.second_queues {
+            share_groups::examine(&mut findings, second_queues);
+        }
         if let Ok(undecoded) = &self.undecoded_keys {
             decoding::examine(&mut findings, undecoded);
         }
@@ -149,6 +156,7 @@ impl Examination {
             ("consumer groups", survey.lags.as_ref().err()),
             ("transactions", self.transactions.as_ref().err()),
             ("subscriptions", survey.subscriptions.as_ref().err()),
+            ("share groups", self.second_queues.as_ref().err()),
             ("filters", self.undecoded_keys.as_ref().err()),
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),

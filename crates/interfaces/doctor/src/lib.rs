@@ -16,6 +16,7 @@ mod placement;
 mod quota;
 mod recoveries;
 mod replication;
+mod share_groups;
 mod topics;
 mod transactions;
 mod unmatched_rules;

@@ -238,7 +238,8 @@ fn refuse_second_queue(state: &MetadataState, id: &WorkId, draft: &Work) -> Resu
         return Ok(());
     };
     let message = format!(
-        "share group {group} already receives topic {topic} from queue {}: change or delete that one",
+        "share group {group} already receives topic {topic} from queue {0}: stop its members, run \
+         `flotilla subscription delete {0}` or `flotilla subscription alter {0} --reset share_group`, and try again",
         other.name
     );
     Err(ApiError::new(ErrorCode::SubscriptionExists, message))
