@@ -31,18 +31,22 @@ pub(crate) struct DeadLetters {
     context: Arc<Context>,
     recorder: Recorder,
     tasks: Tasks<Written>,
+    /// Number of letters in `tasks`.
+    pending_count: usize,
+    /// Whether letters that keep their order are being written.
+    is_writing_in_order: bool,
     /// Why the latest write has failed.
     failure: Option<String>,
 }
 
 /// The result of one write.
 pub(crate) struct Written {
-    letter: Letter,
-    stored: Result<Option<Published>, ClientError>,
+    results: Vec<(Letter, Result<Published, ClientError>)>,
+    is_in_order: bool,
 }
 
 /// A dead letter that is being written.
-struct Letter {
+pub(crate) struct Letter {
     operation: Operation,
     publication: Publication,
     message: Message,
@@ -57,6 +61,8 @@ impl DeadLetters {
             context,
             recorder,
             tasks: Tasks::new(),
+            pending_count: 0,
+            is_writing_in_order: false,
             failure: None,
         }
     }
@@ -72,7 +78,12 @@ impl DeadLetters {
 
     /// Whether so many dead letters are being written that expiring messages have to wait.
     pub(crate) fn is_behind(&self) -> bool {
-        self.tasks.len() > LETTERS_MAX
+        self.pending_count > LETTERS_MAX
+    }
+
+    /// Whether further letters for [`write_in_order`](Self::write_in_order) could overtake earlier ones.
+    pub(crate) fn is_writing_in_order(&self) -> bool {
+        self.is_writing_in_order
     }
 
     /// Writes a dead letter. The message is done only after the dead letter is stored.
@@ -83,6 +94,35 @@ impl DeadLetters {
         message: &Message,
         ended: &Ended,
     ) {
+        let letter = self.prepare(operation, open, message, ended);
+        self.pending_count += 1;
+        self.tasks
+            .spawn(send(Arc::clone(&self.context), vec![letter]));
+    }
+
+    /// Writes several dead letters, so that a redrive finds those of a key in this order.
+    pub(crate) fn write_in_order(&mut self, letters: Vec<Letter>) {
+        if letters.is_empty() {
+            return;
+        }
+        self.pending_count += letters.len();
+        self.is_writing_in_order = true;
+        let context = Arc::clone(&self.context);
+        self.tasks.spawn(async move {
+            Written {
+                is_in_order: true,
+                ..send(context, letters).await
+            }
+        });
+    }
+
+    pub(crate) fn prepare(
+        &self,
+        operation: Operation,
+        open: OpenMessage,
+        message: &Message,
+        ended: &Ended,
+    ) -> Letter {
         let (topic, now) = (&self.context.dead_letters, self.context.now());
         let (place, record) = (operation.place(), &message.record);
         let letter = dead_letter::write(topic, record, message.redrives, open, ended, now);
@@ -96,14 +136,13 @@ impl DeadLetters {
             record.timestamp.as_millis(),
             open.first_attempt_ms
         );
-        let letter = Letter {
+        Letter {
             operation,
             publication: Publication::new(letter).message_id(&id),
             message: message.clone(),
             reason: ended.reason(),
             refusals: 0,
-        };
-        self.tasks.spawn(send(Arc::clone(&self.context), letter));
+        }
     }
 
     /// The next result, or `None` if nothing is being written. Cancel safe.
@@ -111,31 +150,34 @@ impl DeadLetters {
         self.tasks.join_next().await
     }
 
-    /// Returns the operation if its dead letter is stored. Otherwise writes it again, unless it was superseded.
+    /// Returns the operations whose dead letters are stored. Writes the others again, unless they were superseded.
     pub(crate) fn on_written(
         &mut self,
         written: Written,
         backlog: &Backlog,
         report: &mut Report,
-    ) -> Option<Operation> {
-        let Written { letter, stored } = written;
-        let operation = letter.operation;
-        match stored {
-            Ok(stored) => {
-                self.failure = None;
-                report.note_dead_letter();
-                if let Some(stored) = stored {
+    ) -> Vec<Operation> {
+        self.pending_count -= written.results.len();
+        self.is_writing_in_order &= !written.is_in_order;
+        let mut operations = Vec::new();
+        let mut failed = Vec::new();
+        for (letter, stored) in written.results {
+            match stored {
+                Ok(stored) => {
+                    self.failure = None;
+                    report.note_dead_letter();
+                    operations.push(letter.operation);
                     self.record(letter, &stored);
                 }
-                Some(operation)
-            }
-            Err(_) if !backlog.is_current(operation) => None,
-            Err(error) => {
-                self.note_failure(&error);
-                self.write_again(letter, error.code());
-                None
+                Err(_) if !backlog.is_current(letter.operation) => {}
+                Err(error) => failed.push((letter, error)),
             }
         }
+        if let Some((_, error)) = failed.first() {
+            self.note_failure(error);
+            self.write_again(failed, written.is_in_order);
+        }
+        operations
     }
 
     fn note_failure(&mut self, error: &ClientError) {
@@ -152,21 +194,35 @@ impl DeadLetters {
         self.failure = Some(failure);
     }
 
-    fn write_again(&mut self, mut letter: Letter, code: ErrorCode) {
-        // A shorter record does not help if the schema of the topic refuses it.
-        let is_refused = code.concerns_a_record() && code != ErrorCode::RecordInvalid;
-        if is_refused {
-            letter.refusals += 1;
-            dead_letter::shorten(&mut letter.publication, letter.refusals);
+    fn write_again(&mut self, failed: Vec<(Letter, ClientError)>, was_in_order: bool) {
+        // A record that is refused for good must not keep later messages from being saved.
+        let is_in_order = was_in_order
+            && failed
+                .iter()
+                .any(|(_, error)| !error.code().concerns_a_record());
+        self.is_writing_in_order |= is_in_order;
+        let mut letters = Vec::new();
+        let mut raises_limit = false;
+        for (mut letter, error) in failed {
+            // A shorter record does not help if the schema of the topic refuses it.
+            if error.code().concerns_a_record() && error.code() != ErrorCode::RecordInvalid {
+                letter.refusals += 1;
+                dead_letter::shorten(&mut letter.publication, letter.refusals);
+                raises_limit |= letter.refusals == 1;
+            }
+            letters.push(letter);
         }
-        let raises_limit = is_refused && letter.refusals == 1;
+        self.pending_count += letters.len();
         let context = Arc::clone(&self.context);
         self.tasks.spawn(async move {
             if raises_limit {
                 raise_limit(&context.node_client, &context.dead_letters).await;
             }
             sleep(RETRY_DELAY).await;
-            send(context, letter).await
+            Written {
+                is_in_order,
+                ..send(context, letters).await
+            }
         });
     }
 
@@ -191,17 +247,29 @@ async fn raise_limit(client: &Client, topic: &TopicName) {
     }
 }
 
-async fn send(context: Arc<Context>, letter: Letter) -> Written {
+async fn send(context: Arc<Context>, letters: Vec<Letter>) -> Written {
     context.wait_for_access().await;
     // The write is repeated anyway, and the state names a full disk or quota meanwhile.
     let client = context.node_client.with_full_disk_limit(Duration::ZERO);
-    let mut published = client.publish(vec![letter.publication.clone()]).await.pop();
-    if matches!(&published, Some(Err(error)) if error.reason() == Some(ErrorReason::MessageIdsFull))
-    {
-        // The message may expire before there is room, and a rare duplicate is better than a loss.
-        let without_id = Publication::new(letter.publication.record.clone());
-        published = client.publish(vec![without_id]).await.pop();
+    let publications = letters.iter().map(|letter| letter.publication.clone());
+    let publications: Vec<_> = publications.collect();
+    let published = client.publish(publications).await;
+    let mut results: Vec<_> = letters.into_iter().zip(published).collect();
+    // The messages may expire before there is room for their ids, and a rare duplicate is better than a loss.
+    let mut without_ids = Vec::new();
+    let mut refused = Vec::new();
+    for (letter, result) in &mut results {
+        if matches!(&*result, Err(error) if error.reason() == Some(ErrorReason::MessageIdsFull)) {
+            without_ids.push(Publication::new(letter.publication.record.clone()));
+            refused.push(result);
+        }
     }
-    let stored = published.transpose();
-    Written { letter, stored }
+    let repeated = client.publish(without_ids).await;
+    for (result, repeated) in refused.into_iter().zip(repeated) {
+        *result = repeated;
+    }
+    Written {
+        results,
+        is_in_order: false,
+    }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use flotilla_client::{Offset, PartitionIndex, Timestamp};
 
 use crate::progress::{MARKED_OFFSETS_MAX, MARKS_MAX};
-use crate::topic::{Kept, TimestampsOfExpiry};
+use crate::topic::Kept;
 
 /// Messages are saved this long before their retention ends, or a tenth of the retention if that is less.
 const AHEAD_MAX: Duration = Duration::from_secs(60 * 60);
@@ -37,21 +37,12 @@ pub(crate) fn expiring(
     marks.range(..=before).next_back().map(|(_, ends)| ends)
 }
 
-/// For messages older than the first mark, only timestamps indicate the age. `None` if the first mark is old
-/// enough.
-pub(crate) fn expiring_by_timestamp(
-    marks: &Marks,
-    kept: Kept,
-    now: Timestamp,
-) -> Option<TimestampsOfExpiry> {
-    let before = |age| now.as_millis().saturating_sub(millis(age));
-    let (first_ms, _) = marks.first_key_value()?;
-    let end = before(age(kept));
-    (*first_ms > end).then(|| TimestampsOfExpiry {
-        // Allows for small clock differences between producers.
-        start: Timestamp::from_millis(before(kept.retention + kept.retention / 10)),
-        end: Timestamp::from_millis(end),
-    })
+/// The append time before which messages have to be saved, if the marks should have found the `oldest` one already. Marks are
+/// missing from before the subscription and while no node delivers, and are too far apart after the retention was shortened.
+pub(crate) fn overdue(oldest: Timestamp, kept: Kept, now: Timestamp) -> Option<Timestamp> {
+    let before_ms = now.as_millis().saturating_sub(millis(age(kept)));
+    let is_overdue = oldest.as_millis() < before_ms.saturating_sub(millis(spacing(kept)));
+    is_overdue.then(|| Timestamp::from_millis(before_ms))
 }
 
 /// The age at which messages are saved.

@@ -1,16 +1,19 @@
 //! Moves unfinished messages to the dead-letter topic before retention deletes them, even while the subscription is
-//! paused, or a worker holds them.
+//! paused, or a worker holds them. Also finds the messages that were deleted all the same.
 
+mod lookups;
 mod marks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_client::{ClientError, FetchedRecords, Offset, PartitionIndex};
 use flotilla_types::ErrorChain;
 use flotilla_worker::Tasks;
 
-use self::marks::{expiring, expiring_by_timestamp, needs_mark};
+use self::lookups::Offsets;
+use self::marks::{expiring, needs_mark, overdue};
 use crate::backlog::Backlog;
 use crate::context::Context;
 use crate::dead_letters::DeadLetters;
@@ -19,7 +22,8 @@ use crate::endpoint::{Ended, Health, Verdict};
 use crate::progress::{Event, Ledger, MessagePlace, Origin, Progress, Source, SourceProgress};
 use crate::reading::Reading;
 use crate::report::Report;
-use crate::topic::{LagMeter, Measured, Survey, TimestampsOfExpiry, fetch_again};
+use crate::select::select;
+use crate::topic::{LagMeter, Measured, Survey, fetch_again};
 
 /// Number of partitions in a report whose records can be deleted.
 const REPORTED_MAX: usize = 1_000;
@@ -28,10 +32,18 @@ const REPORTED_MAX: usize = 1_000;
 pub(crate) struct Expiry {
     context: Arc<Context>,
     tasks: Tasks<Expiring>,
-    /// The partitions whose unread messages may have been deleted, and still have to be counted.
-    unchecked: BTreeSet<PartitionIndex>,
-    /// The high watermarks at which they were found, so that aborted messages are checked only once.
-    vanished_ends: BTreeMap<PartitionIndex, Offset>,
+    log_starts: Tasks<Result<Offsets, ClientError>>,
+    searches: Tasks<Offsets>,
+    /// The ends of the expiring messages that the marks have missed, and the retention for which they were searched.
+    overdue: Offsets,
+    retention: Option<Duration>,
+}
+
+pub(crate) enum ExpiryEvent {
+    Read(Box<Expiring>),
+    LogStarts(Result<Offsets, ClientError>),
+    /// Further messages can be read.
+    Found,
 }
 
 /// Messages before `end`, read because they expire soon.
@@ -50,33 +62,50 @@ impl Expiry {
         Self {
             context,
             tasks: Tasks::new(),
-            unchecked: BTreeSet::new(),
-            vanished_ends: BTreeMap::new(),
+            log_starts: Tasks::new(),
+            searches: Tasks::new(),
+            overdue: Offsets::new(),
+            retention: None,
         }
     }
 
-    /// Messages can be deleted unread, for example behind an open transaction. The reader would notice that only at a later one.
-    pub(crate) fn note_vanished(&mut self, measured: &Measured) {
-        for (partition, end) in &measured.high_watermarks {
-            if measured.vanished.contains(partition)
-                && self.vanished_ends.insert(*partition, *end) != Some(*end)
-            {
-                self.unchecked.insert(*partition);
-            }
+    /// Asks for the log start offsets if messages are unfinished. They can be in memory, or wait behind an open transaction, so no
+    /// read would show that they are deleted.
+    pub(crate) fn look_for_deleted(&mut self, measured: &Measured, ledger: &Ledger) {
+        let mut ends = measured.high_watermarks.iter();
+        let is_behind = ends.any(|(partition, end)| first_unfinished(*partition, ledger) < *end);
+        if is_behind && self.log_starts.is_empty() {
+            let context = Arc::clone(&self.context);
+            self.log_starts
+                .spawn(async move { lookups::log_starts(&context).await });
         }
     }
 
-    /// The timestamps of expiring messages, if there are unfinished messages from before the first mark.
-    pub(crate) fn timestamps(
-        &self,
+    /// Searches by append time if the oldest message is about to expire, and no mark has shown that.
+    pub(crate) fn look_for_overdue(
+        &mut self,
         survey: &Survey,
-        backlog: &Backlog,
-        lag: &LagMeter,
-    ) -> Option<TimestampsOfExpiry> {
-        let (kept, marks) = (survey.kept()?, &backlog.ledger().marks);
-        let (_, ends) = marks.first_key_value()?;
-        first_expiring(ends, backlog, lag)?;
-        expiring_by_timestamp(marks, kept, self.context.deletion_time())
+        measured: &Measured,
+        ledger: &Ledger,
+    ) {
+        self.note_retention(survey);
+        let Some(kept) = survey.kept() else {
+            return;
+        };
+        let oldest = measured
+            .at
+            .minus_millis(measured.lag.age.as_millis() as u64);
+        if let Some(time) = overdue(oldest, kept, self.context.deletion_time())
+            && self.searches.is_empty()
+        {
+            let ends = measured.ends.iter();
+            let unfinished = ends
+                .map(|(&partition, &end)| (partition, first_unfinished(partition, ledger)..end))
+                .collect();
+            let context = Arc::clone(&self.context);
+            self.searches
+                .spawn(async move { lookups::appended_before(&context, unfinished, time).await });
+        }
     }
 
     /// Starts to read messages that are about to expire, unless a read is in progress. `is_stuck` means that no
@@ -92,25 +121,16 @@ impl Expiry {
         if !self.tasks.is_empty() {
             return;
         }
+        self.note_retention(survey);
         let (marks, now) = (&backlog.ledger().marks, self.context.deletion_time());
         let first_before = |ends| first_expiring(ends, backlog, lag);
         let marked = survey.kept().and_then(|kept| expiring(marks, kept, now));
         let first = marked
             .and_then(first_before)
-            .or_else(|| first_before(&survey.expiring))
+            .or_else(|| first_before(&self.overdue))
             .or_else(|| first_before(&survey.forced))
             // They would not be delivered before they are deleted.
-            .or_else(|| is_stuck.then(|| first_before(&survey.surplus))?)
-            .or_else(|| {
-                let partition = self.unchecked.pop_first()?;
-                let source = Source {
-                    origin: Origin::Topic,
-                    partition,
-                };
-                // With an empty range, only the deleted messages are skipped.
-                let next = backlog.ledger().next(source);
-                Some((source, next, next))
-            });
+            .or_else(|| is_stuck.then(|| first_before(&survey.surplus))?);
         if let Some((source, start, end)) = first {
             let (client, topic) = self.context.read_from(Origin::Topic);
             let rules = rules.clone();
@@ -135,14 +155,29 @@ impl Expiry {
         }
     }
 
-    /// Cancels the read in progress.
-    pub(crate) fn abort(&mut self) {
-        self.tasks.abort_all();
+    /// Discards all that refers to the present offsets.
+    pub(crate) fn reset(&mut self) {
+        *self = Self::new(Arc::clone(&self.context));
     }
 
-    /// The next result, or `None` if nothing is being read. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Option<Expiring> {
-        self.tasks.join_next().await
+    /// The next result, or `None` if nothing is in progress. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Option<ExpiryEvent> {
+        select! {
+            Some(expiring) = self.tasks.join_next() => Some(ExpiryEvent::Read(Box::new(expiring))),
+            Some(starts) = self.log_starts.join_next() => Some(ExpiryEvent::LogStarts(starts)),
+            Some(ends) = self.searches.join_next() => {
+                self.overdue = ends;
+                Some(ExpiryEvent::Found)
+            }
+            else => None,
+        }
+    }
+
+    fn note_retention(&mut self, survey: &Survey) {
+        if std::mem::replace(&mut self.retention, survey.retention) != survey.retention {
+            self.searches = Tasks::new();
+            self.overdue.clear();
+        }
     }
 }
 
@@ -193,6 +228,7 @@ impl Expiring {
             // Otherwise, a partition without records would be checked forever.
             reading.stop_at(source, gone_to, fetched.log_start, backlog, report);
         }
+        let mut letters = Vec::new();
         for record in fetched.records {
             let offset = record.offset;
             let place = MessagePlace { source, offset };
@@ -210,12 +246,18 @@ impl Expiring {
             };
             if !unselected.contains(&offset) {
                 let message = reading.message(record, source.origin);
-                dead_letters.write(backlog.begin_letter(place), open, &message, &ended);
+                letters.push(dead_letters.prepare(
+                    backlog.begin_letter(place),
+                    open,
+                    &message,
+                    &ended,
+                ));
             } else {
                 report.note_filtered();
                 reading.finish(place, backlog);
             }
         }
+        dead_letters.write_in_order(letters);
         reading.read_on(source, backlog.ledger());
     }
 }
@@ -269,20 +311,17 @@ pub(crate) fn mark(survey: &Survey, measured: &Measured, lag: &LagMeter, progres
     }
 }
 
-/// The offsets before which records can be deleted because of their size: all messages before them are finished.
+/// The offsets before which records can be deleted because of their size: all messages before them are finished. There is no
+/// `ledger` if unfinished messages are not saved.
 pub(crate) fn saved_before(
     survey: Option<&Survey>,
-    ledger: &Ledger,
+    ledger: Option<&Ledger>,
 ) -> BTreeMap<PartitionIndex, Offset> {
     let surplus = survey.into_iter().flat_map(|survey| &survey.surplus);
     let saved = surplus.map(|(partition, end)| {
-        let source = Source {
-            origin: Origin::Topic,
-            partition: *partition,
-        };
-        let progress = ledger.progress(source);
-        let first = progress.map_or(Offset::new(0), SourceProgress::first_unfinished);
-        let saved = first.min(*end);
+        let saved = ledger.map_or(*end, |ledger| {
+            first_unfinished(*partition, ledger).min(*end)
+        });
         (saved < *end, *partition, saved)
     });
     let mut saved: Vec<_> = saved.collect();
@@ -292,6 +331,12 @@ pub(crate) fn saved_before(
     reported
         .map(|(_, partition, saved)| (partition, saved))
         .collect()
+}
+
+fn first_unfinished(partition: PartitionIndex, ledger: &Ledger) -> Offset {
+    let origin = Origin::Topic;
+    let progress = ledger.progress(Source { origin, partition });
+    progress.map_or(Offset::ZERO, SourceProgress::first_unfinished)
 }
 
 /// Finds a partition with unfinished messages before its offset in `ends`. Returns the first of them and this offset.

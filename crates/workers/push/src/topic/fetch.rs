@@ -1,12 +1,15 @@
 //! Reads records at given offsets, which retention may have deleted.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use flotilla_client::{
     ApiError, Client, ClientError, ErrorCode, FetchOptions, FetchedRecords, Offset, OffsetSpec,
-    PartitionIndex, TopicName,
+    PartitionIndex, Timestamp, TopicName,
 };
 use tokio::time::timeout;
+
+use crate::context::Context;
 
 /// Timeout for one read. The partition may have no leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,6 +35,28 @@ pub(crate) async fn fetch_again(
         let problem = format!("partition {partition} cannot be read at present");
         Err(ApiError::new(ErrorCode::Timeout, problem).into())
     })
+}
+
+/// Searches `offsets` of the topic for the end of the records that were appended before `time`.
+pub(crate) async fn first_appended_since(
+    context: &Context,
+    partition: PartitionIndex,
+    mut offsets: Range<Offset>,
+    time: Timestamp,
+) -> Result<Offset, ClientError> {
+    let admin = context.node_client.admin();
+    // Often there are no such records.
+    let mut probe = offsets.start;
+    while !offsets.is_empty() {
+        match admin.first_record(&context.topic, partition, probe).await? {
+            Some(first) if first.appended_at < time => {
+                offsets.start = first.offset.max(probe).advance(1).min(offsets.end);
+            }
+            _ => offsets.end = probe,
+        }
+        probe = Offset::new(offsets.start.get().midpoint(offsets.end.get()));
+    }
+    Ok(offsets.start)
 }
 
 /// Whether the message at `offset` was deleted. A message that a lagging node does not have yet is not considered

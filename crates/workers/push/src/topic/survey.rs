@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flotilla_client::admin::{SizeDeletion, TopicRecoveries};
 use flotilla_client::{
-    Client, ClientError, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicId, TopicName,
+    Client, ClientError, Offset, OffsetSpec, PartitionIndex, TopicId, TopicName,
 };
 use flotilla_config::CleanupPolicy;
 
@@ -21,8 +21,6 @@ pub(crate) struct Survey {
     pub(crate) retention: Option<Duration>,
     /// Present only during a redrive.
     pub(crate) dead_letters: Option<DeadLetterSurvey>,
-    /// Messages before these offsets expire soon, according to their timestamps. Empty if not requested.
-    pub(crate) expiring: BTreeMap<PartitionIndex, Offset>,
     /// Messages before these offsets exceed `retention_bytes`, and are deleted as soon as they are finished.
     pub(crate) surplus: BTreeMap<PartitionIndex, Offset>,
     /// Messages before these offsets are soon deleted in any case.
@@ -50,17 +48,8 @@ pub(crate) struct Kept {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Questions {
     pub(crate) dead_letters: Option<TopicName>,
-    pub(crate) expiring: Option<TimestampsOfExpiry>,
     /// From the previous survey. They are requested again only for another topic.
     pub(crate) recoveries: Option<(TopicId, Arc<TopicRecoveries>)>,
-}
-
-/// Messages with timestamps in this range expire soon. If a partition has older messages, which should have been
-/// deleted, its timestamps do not reflect when messages were appended.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TimestampsOfExpiry {
-    pub(crate) start: Timestamp,
-    pub(crate) end: Timestamp,
 }
 
 #[derive(Clone, Debug)]
@@ -92,10 +81,6 @@ pub(crate) async fn survey(
         }),
         None => None,
     };
-    let expiring = match questions.expiring {
-        Some(between) => expiring(&client, &topic, between).await?,
-        None => BTreeMap::new(),
-    };
     let retention_bytes = setting("retention_bytes");
     let ends = async |deletion| {
         let admin = client.admin();
@@ -110,7 +95,6 @@ pub(crate) async fn survey(
     }
     Ok(Survey {
         recoveries,
-        expiring,
         surplus,
         forced,
         topic: described.id,
@@ -121,23 +105,8 @@ pub(crate) async fn survey(
     })
 }
 
-async fn expiring(
-    client: &Client,
-    topic: &TopicName,
-    between: TimestampsOfExpiry,
-) -> Result<BTreeMap<PartitionIndex, Offset>, ClientError> {
-    let starts = known_offsets(client, topic, OffsetSpec::Earliest).await?;
-    let older = known_offsets(client, topic, OffsetSpec::Timestamp(between.start)).await?;
-    let mut ends = known_offsets(client, topic, OffsetSpec::Timestamp(between.end)).await?;
-    ends.retain(|partition, _| {
-        let (older, start) = (older.get(partition), starts.get(partition));
-        older.is_some_and(|older| start.is_some_and(|start| older <= start))
-    });
-    Ok(ends)
-}
-
 /// Like [`offsets`], without the partitions that have no leader at present. The others must not wait for them.
-pub(super) async fn known_offsets(
+pub(crate) async fn known_offsets(
     client: &Client,
     topic: &TopicName,
     spec: OffsetSpec,

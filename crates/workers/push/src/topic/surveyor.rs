@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_client::ClientError;
 use flotilla_worker::Tasks;
 
-use super::survey::{Questions, Survey, TimestampsOfExpiry, survey};
+use super::survey::{Questions, Survey, survey};
 use crate::context::Context;
 use crate::progress::Ledger;
 
@@ -38,12 +38,11 @@ impl Surveyor {
         self.tasks.is_empty()
     }
 
-    pub(crate) fn start(&mut self, ledger: &Ledger, expiring: Option<TimestampsOfExpiry>) {
+    pub(crate) fn start(&mut self, ledger: &Ledger) {
         let context = &self.context;
         let is_redriving = ledger.redrive.is_some();
         let questions = Questions {
             dead_letters: is_redriving.then(|| context.dead_letters.clone()),
-            expiring,
             recoveries: (self.latest())
                 .map(|latest| (latest.topic, Arc::clone(&latest.recoveries))),
         };
