@@ -11,7 +11,9 @@ use flotilla_state::metadata::{KafkaAdminCommand, MetadataState};
 use flotilla_types::{ErrorCode, GroupId};
 
 use super::service::KafkaAdminService;
-use crate::api::share_settings::{SHARE_SETTINGS, apply_settings};
+use crate::api::share_settings::{
+    SHARE_SETTINGS, apply_settings, effective_settings, require_support,
+};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
 use crate::core::errors;
@@ -65,15 +67,16 @@ impl LocalCall for internal::ListGroupSettingsRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         service.try_to_catch_up().await;
-        let (node, wanted) = (&service.node, self.group_id.as_deref());
+        let node = &service.node;
         let state = node.state();
-        let groups = state.group_settings().iter().filter(|(group, _)| {
-            wanted.is_none_or(|wanted| wanted == group.as_str())
-                && node.sees(&origin, Resource::Group(group.as_str()))
-        });
-        let groups = groups.map(|(group, settings)| internal::ConfiguredGroup {
+        let mut groups = match &self.group_id {
+            Some(group) => vec![GroupId::parse(group)?],
+            None => state.group_settings().keys().cloned().collect(),
+        };
+        groups.retain(|group| node.sees(&origin, Resource::Group(group.as_str())));
+        let groups = groups.iter().map(|group| internal::ConfiguredGroup {
             group_id: group.to_string(),
-            settings: settings.clone(),
+            settings: effective_settings(&state, group),
         });
         Ok(internal::ListGroupSettingsResponse {
             groups: groups.collect(),
@@ -115,6 +118,7 @@ impl LocalCall for internal::ConfigureGroupRequest {
         for (name, value) in &changes {
             check(name, *value)?;
         }
+        require_support(&service.node, &changes).await?;
         if !self.dry_run {
             apply_settings(&service.node, &group, &changes).await?;
             let command = KafkaAdminCommand::ConfigureGroup { group, changes };

@@ -1,23 +1,28 @@
 //! The calls with which Kafka's tools list, move and delete share groups.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use flotilla_config::SubscriptionSettings;
 use flotilla_protocol::internal::v1::{self as internal, Refusal};
 use flotilla_protocol::v1::subscription_request::rewind::To;
 use flotilla_protocol::v1::subscription_request::{Kind, Offsets, Rewind};
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{MetadataState, WorkKind};
+use flotilla_state::metadata::{MetadataState, Work, WorkId, WorkKind};
 use flotilla_types::{ErrorCode, GroupId, TopicName};
 use tokio::time::timeout;
 
 use super::opening::require_queue;
 use super::service::{ShareGroupService, queue_for, queue_message};
-use crate::api::stored_work::{queues_of, share_group_of, topic_of};
-use crate::api::subscriptions::{check_rewind, delete_subscription, write_request};
+use crate::api::share_settings;
+use crate::api::stored_work::{is_implicit_queue, queues_of, share_group_of, topic_of};
+use crate::api::subscriptions::{
+    check_rewind, delete_subscription, read_work, start_offsets, write_request,
+};
 use crate::api::work::{CHANGE_TIMEOUT, request_work};
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall, route};
+use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::{errors, majority};
 
@@ -100,31 +105,7 @@ impl LocalCall for internal::MoveShareQueueRequest {
         let state = node.state();
         let (id, _) = queue_for(&state, group.as_str(), &self.topic)
             .ok_or_else(|| errors::unknown_group(&group))?;
-        let to = Some(To::Offsets(Offsets {
-            offsets: self.offsets,
-        }));
-        let skip = v1::SubscriptionRequest {
-            kind: Some(Kind::Skip(Rewind { to })),
-        };
-        check_rewind(node, &id.name, &skip, &origin).await?;
-        let number = request_work(node, id.clone(), &write_request(&skip)?, &origin).await?;
-        let is_listed = |state: &MetadataState| {
-            state
-                .work()
-                .get(id)
-                .is_some_and(|work| work.requests.contains_key(&number))
-        };
-        let mut states = node.watch_state();
-        if timeout(CHANGE_TIMEOUT, states.wait_for(|state| !is_listed(state)))
-            .await
-            .is_err()
-        {
-            let message = format!(
-                "queue {} moves to the offsets when a node delivers it",
-                id.name
-            );
-            return Err(ApiError::new(ErrorCode::Timeout, message));
-        }
+        move_queue(node, id, self.offsets, &origin).await?;
         Ok(outcome)
     }
 }
@@ -165,12 +146,90 @@ impl LocalCall for internal::DeleteShareQueuesRequest {
         });
         let mut response = internal::ShareQueues::default();
         for (id, work) in queues {
-            Box::pin(delete_subscription(node, &id.name, &origin)).await?;
-            tracing::info!(subscription = %id.name, %group, by = %origin.caller(), "subscription deleted");
-            response.queues.push(queue_message(&state, id, work));
+            let queue = queue_message(&state, id, work);
+            if is_replaceable(&state, &group, id, work)? {
+                Box::pin(delete_subscription(node, &id.name, &origin)).await?;
+                tracing::info!(subscription = %id.name, %group, by = %origin.caller(), "subscription deleted");
+            } else {
+                Box::pin(restart_queue(node, &group, id, &queue, &origin)).await?;
+                tracing::info!(subscription = %id.name, %group, by = %origin.caller(), "a declared queue has forgotten its position");
+            }
+            response.queues.push(queue);
         }
         Ok(response)
     }
+}
+
+/// Whether the next member would create a queue with the same settings.
+fn is_replaceable(
+    state: &MetadataState,
+    group: &GroupId,
+    id: &WorkId,
+    work: &Work,
+) -> Result<bool, ApiError> {
+    let (_, settings) = read_work(work)?;
+    let config = share_settings::queue_config(state, group, topic_of(work));
+    let entries = config
+        .iter()
+        .map(|(key, value)| (key.as_str(), value.as_str()));
+    let mut fresh =
+        SubscriptionSettings::parse(entries).map_err(|error| errors::invalid(error.to_string()))?;
+    // This depends on the release that has created the queue.
+    fresh.delivery.saves_expiring_unused = settings.delivery.saves_expiring_unused;
+    Ok(is_implicit_queue(id, work) && settings == fresh)
+}
+
+/// Moves a queue to where a new queue of the group would start.
+async fn restart_queue(
+    node: &Node,
+    group: &GroupId,
+    id: &WorkId,
+    queue: &internal::ShareQueue,
+    origin: &Origin,
+) -> Result<(), ApiError> {
+    let count = queue.partition_count;
+    // A queue whose topic was deleted has no position.
+    if count == 0 {
+        return Ok(());
+    }
+    let topic = TopicName::parse(&queue.topic)?;
+    let start = share_settings::start(&node.state(), group, node.now());
+    let mut offsets: BTreeMap<_, _> = (0..count).map(|partition| (partition, 0)).collect();
+    offsets.extend(start_offsets(node, &topic, count, start, origin).await?);
+    move_queue(node, id, offsets, origin).await
+}
+
+/// Returns when the queue is at these offsets.
+async fn move_queue(
+    node: &Node,
+    id: &WorkId,
+    offsets: BTreeMap<u32, u64>,
+    origin: &Origin,
+) -> Result<(), ApiError> {
+    let to = Some(To::Offsets(Offsets { offsets }));
+    let skip = v1::SubscriptionRequest {
+        kind: Some(Kind::Skip(Rewind { to })),
+    };
+    check_rewind(node, &id.name, &skip, origin).await?;
+    let number = request_work(node, id.clone(), &write_request(&skip)?, origin).await?;
+    let is_listed = |state: &MetadataState| {
+        state
+            .work()
+            .get(id)
+            .is_some_and(|work| work.requests.contains_key(&number))
+    };
+    let mut states = node.watch_state();
+    if timeout(CHANGE_TIMEOUT, states.wait_for(|state| !is_listed(state)))
+        .await
+        .is_err()
+    {
+        let message = format!(
+            "queue {} moves to the offsets when a node delivers it",
+            id.name
+        );
+        return Err(ApiError::new(ErrorCode::Timeout, message));
+    }
+    Ok(())
 }
 
 async fn require_empty(service: &ShareGroupService, group: &GroupId) -> Result<(), ApiError> {

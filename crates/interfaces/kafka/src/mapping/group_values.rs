@@ -8,6 +8,7 @@ const READ_COMMITTED: &str = "read_committed";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notation {
     Number,
+    Boolean,
     /// Stored as the seconds before the end of the topic. The greatest number means its start.
     OffsetReset,
     Isolation,
@@ -17,6 +18,11 @@ impl Notation {
     pub(crate) fn parse(self, text: &str) -> Option<u32> {
         match (self, text) {
             (Self::Number, _) => text.parse().ok(),
+            (Self::Boolean, _) => text
+                .to_ascii_lowercase()
+                .parse::<bool>()
+                .ok()
+                .map(u32::from),
             (Self::OffsetReset, "latest") => Some(0),
             (Self::OffsetReset, "earliest") => Some(u32::MAX),
             (Self::OffsetReset, _) => iso_seconds(text.strip_prefix(BY_DURATION)?),
@@ -27,6 +33,7 @@ impl Notation {
     pub(crate) fn print(self, value: u32) -> String {
         match (self, value) {
             (Self::Number, _) => value.to_string(),
+            (Self::Boolean, _) => (value != 0).to_string(),
             (Self::OffsetReset, 0) => "latest".to_owned(),
             (Self::OffsetReset, u32::MAX) => "earliest".to_owned(),
             (Self::OffsetReset, _) => format!("{BY_DURATION}PT{value}S"),
@@ -37,6 +44,7 @@ impl Notation {
     pub(crate) const fn expected(self) -> &'static str {
         match self {
             Self::Number => "a number",
+            Self::Boolean => "true or false",
             Self::OffsetReset => "latest, earliest, or whole units such as by_duration:P1DT12H",
             Self::Isolation => "read_committed, because a queue never delivers aborted records",
         }
@@ -45,6 +53,7 @@ impl Notation {
     pub(crate) const fn value_type(self) -> ValueType {
         match self {
             Self::Number => ValueType::Int,
+            Self::Boolean => ValueType::Boolean,
             Self::OffsetReset | Self::Isolation => ValueType::String,
         }
     }

@@ -4,6 +4,7 @@ use flotilla_client::internal::group_names::{name_of, stored_id};
 use flotilla_client::internal::kafka_admin::{
     ConfigureGroupRequest, KafkaAdmin, ListGroupSettingsRequest,
 };
+use flotilla_client::internal::share_groups::QUEUE_LEASES_MAX;
 use flotilla_client::{Client, ClientError, ErrorCode};
 
 use crate::codec::errors::KafkaError;
@@ -25,7 +26,7 @@ struct GroupSetting {
     notation: Notation,
 }
 
-const SETTINGS: [GroupSetting; 8] = [
+const SETTINGS: [GroupSetting; 10] = [
     number(
         "consumer.heartbeat.interval.ms",
         "group.consumer.heartbeat.interval.ms",
@@ -59,10 +60,21 @@ const SETTINGS: [GroupSetting; 8] = [
         notation: Notation::Isolation,
     },
     number(
+        "share.partition.max.record.locks",
+        "group.share.partition.max.record.locks",
+        QUEUE_LEASES_MAX as u32,
+    ),
+    number(
         "share.record.lock.duration.ms",
         "group.share.record.lock.duration.ms",
         30_000,
     ),
+    GroupSetting {
+        name: "share.renew.acknowledge.enable",
+        of_broker: None,
+        default: 1,
+        notation: Notation::Boolean,
+    },
     number(
         "share.session.timeout.ms",
         "group.share.session.timeout.ms",
@@ -115,6 +127,13 @@ pub(in crate::handlers) fn changes(
         ..ConfigureGroupRequest::default()
     };
     for (name, operation) in operations {
+        if name.starts_with("errors.deadletterqueue.") {
+            let message = format!(
+                "leave out {name}: each queue of a share group always stores its dead letters, with their payload, in the topic \
+                 QUEUE_errors. `flotilla subscription list` shows the queues"
+            );
+            return Err(ResponseError::new(KafkaError::INVALID_CONFIG, message));
+        }
         // The cluster refuses an unknown name.
         let setting = SETTINGS.iter().find(|setting| setting.name == name);
         let notation = setting.map_or(Notation::Number, |setting| setting.notation);
