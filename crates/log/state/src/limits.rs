@@ -113,3 +113,6 @@ pub const RECOVERY_MOVED_OFFSETS_MAX: usize = 1_000;
 pub const SAVED_MESSAGE_IDS_MAX: usize = 4_096;
 /// Maximum size of the metadata or of a coordinator in a restore, in bytes.
 pub const RESTORED_IMAGE_BYTES_MAX: usize = 256 << 20;
+
+/// Number of the latest additions of partitions to a topic through which subscriptions keep the order by key.
+pub const TOPIC_ADDITIONS_MAX: usize = 64;

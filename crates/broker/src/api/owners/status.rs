@@ -83,23 +83,18 @@ pub(crate) fn owner_message(
 /// Increases whenever work of this kind or the rights of its owners may have changed.
 pub(crate) fn watched_version(node: &Node, state: &MetadataState, kind: WorkKind) -> u64 {
     let work = match kind {
-        // The ids of messages depend on the format level.
+        // The ids of messages depend on the format level. The topic and the dead-letter topic can be replaced.
         WorkKind::Subscription => state
             .work()
             .version()
-            .saturating_add(state.format_level().get().into()),
+            .saturating_add(state.format_level().get().into())
+            .saturating_add(state.topics_version()),
         WorkKind::Connector => state.work().version(),
     };
     if node.authenticator.is_none() {
         return work;
     }
-    let topics = match kind {
-        // A dead-letter topic can be replaced.
-        WorkKind::Subscription => state.topics_version(),
-        WorkKind::Connector => 0,
-    };
     work.saturating_add(state.access_version())
-        .saturating_add(topics)
 }
 
 pub(super) fn has_lost_key(node: &Node, owner: &Principal) -> bool {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flotilla_protocol::{ApiError, v1};
-use flotilla_raft::Isolation;
+use flotilla_raft::{Ends, Isolation, Partition};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_types::{ErrorCode, NodeId, Offset, PartitionIndex, TopicName};
 use tokio::time::{Instant, timeout_at};
@@ -25,7 +25,12 @@ impl Call for v1::FindRecordRequest {
     type Route = Local;
 
     fn access(&self) -> Access<'_> {
-        Access::Needs(AccessAction::Describe, Resource::Topic(&self.topic))
+        let action = if self.lists_append_times {
+            AccessAction::Consume
+        } else {
+            AccessAction::Describe
+        };
+        Access::Needs(action, Resource::Topic(&self.topic))
     }
 
     fn audit(&self) -> Audit {
@@ -73,6 +78,12 @@ async fn find(
     settled.map_err(|error| errors::from_append(&error))?;
     let start = node.log_start(&partition, located.topic).await?;
     let start = start.max(Offset::new(request.offset));
+    if request.lists_append_times {
+        return Ok(v1::FindRecordResponse {
+            record: None,
+            append_times: Some(Box::pin(append_times(node, located, &partition, start)).await?),
+        });
+    }
     let stable = Isolation::Committed.end(&partition);
     let found = match Isolation::Committed.first_record(&partition, start).await {
         // The records behind an open transaction wait too.
@@ -87,7 +98,41 @@ async fn find(
             offset: offset.get(),
             append_time_ms: appended_at.as_millis(),
         });
-    Ok(v1::FindRecordResponse { record })
+    Ok(v1::FindRecordResponse {
+        record,
+        append_times: None,
+    })
+}
+
+async fn append_times(
+    node: &Node,
+    located: &Located,
+    partition: &Partition,
+    start: Offset,
+) -> Result<v1::AppendTimes, ApiError> {
+    let confirmed = partition.confirm_leading().await;
+    confirmed.map_err(|error| errors::from_append(&error))?;
+    let ends = Ends::of(partition);
+    let stable = ends.at(Isolation::Committed);
+    let read = partition.read_committed_batches(start..stable).await;
+    let read = read.map_err(errors::from_read)?;
+    let partition_count = node.partition_count(&located.name).await?;
+    let runs = read
+        .batches
+        .chunk_by(|batch, next| batch.appended_at == next.appended_at);
+    let runs = runs
+        .filter_map(<[_]>::last)
+        .map(|last| v1::append_times::Run {
+            end_offset: last.batch.end_offset().get(),
+            append_time_ms: last.appended_at.as_millis(),
+        });
+    Ok(v1::AppendTimes {
+        runs: runs.collect(),
+        next_offset: read.next_offset.min(stable).max(start).get(),
+        last_stable_offset: stable.get(),
+        high_watermark: ends.high_watermark.get(),
+        partition_count,
+    })
 }
 
 async fn forward(

@@ -1,5 +1,6 @@
 //! Proposals to the metadata group, from any node.
 
+mod announcing;
 mod founding;
 mod internal_topics;
 mod later_formats;

@@ -44,6 +44,8 @@ pub struct Topic {
     pub creator: Option<Principal>,
     /// The deleted topics with this name that it was restored from, oldest first. This is recorded from format level 3 on.
     pub predecessors: Vec<Predecessor>,
+    /// When partitions were about to be added, oldest first. This is recorded from format level 4 on.
+    pub partitions_added_at: Vec<Timestamp>,
 }
 
 /// A deleted topic whose records a restored one has, at the same offsets.
@@ -360,6 +362,7 @@ mod tests {
             is_internal: false,
             creator: None,
             predecessors: Vec::new(),
+            partitions_added_at: Vec::new(),
         }
     }
 

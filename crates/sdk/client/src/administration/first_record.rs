@@ -29,6 +29,7 @@ impl Admin {
             topic: topic.to_string(),
             partition: partition.get(),
             offset: offset.get(),
+            lists_append_times: false,
         };
         match self.core.call(Repeat::ReadOnly, request).await {
             Ok(response) => Ok(response.record.map(|record| FirstRecord {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flotilla_protocol::v1;
-use flotilla_types::{GroupId, NodeId, TopicName};
+use flotilla_types::{GroupId, NodeId, Offset, PartitionIndex, TopicName};
 
 use crate::admin::{
     ConnectorDescription, ConnectorDetails, DetailedSubscription, History, HistoryQuery, KafkaNode,
@@ -145,4 +145,23 @@ pub async fn find_near_replicas(
         nodes: nodes.collect(),
         cut_off: cut_off.collect::<Result<_, _>>()?,
     })
+}
+
+/// When the records from `start` on were appended. All nodes must be upgraded.
+pub async fn list_append_times(
+    admin: &Admin,
+    topic: &TopicName,
+    partition: PartitionIndex,
+    start: Offset,
+) -> Result<v1::AppendTimes, ClientError> {
+    let request = v1::FindRecordRequest {
+        topic: topic.to_string(),
+        partition: partition.get(),
+        offset: start.get(),
+        lists_append_times: true,
+    };
+    let response = admin.core().call(Repeat::ReadOnly, request).await?;
+    response
+        .append_times
+        .ok_or_else(|| ClientError::missing("the append times"))
 }

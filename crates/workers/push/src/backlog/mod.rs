@@ -3,28 +3,33 @@
 //! An open message is scheduled in the queue, waits behind another one of its group, waits to be read again, is offered
 //! to workers, or is busy with an [`Operation`]. The backlog has no tasks, and only its [`Progress`] survives a takeover.
 
+mod busy_groups;
+mod group;
 mod messages;
 mod offers;
 mod queue;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_client::Offset;
+use flotilla_client::{DeliveryOrder, Offset};
 
+use self::busy_groups::BusyGroups;
+pub(crate) use self::group::Group;
 use self::messages::Messages;
 pub(crate) use self::messages::{Message, payload_bytes};
 use self::offers::{Offer, Offers};
-pub(crate) use self::queue::Group;
 use self::queue::Queue;
 use crate::progress::{Event, Fate, Ledger, MessagePlace, Origin, Progress, Source};
 
 pub(crate) struct Backlog {
     progress: Progress,
+    ordering: DeliveryOrder,
     queue: Queue,
     offers: Offers,
     messages: Messages,
     /// The current operation of each busy message.
     busy: BTreeMap<MessagePlace, Operation>,
+    busy_groups: BusyGroups,
     operation_count: u64,
     /// Messages that the filter has selected in the background, and that are not attempted yet.
     selected: BTreeSet<MessagePlace>,
@@ -57,10 +62,12 @@ impl Backlog {
     pub(crate) fn new(progress: Progress) -> Self {
         Self {
             progress,
+            ordering: DeliveryOrder::None,
             queue: Queue::default(),
             offers: Offers::default(),
             messages: Messages::default(),
             busy: BTreeMap::new(),
+            busy_groups: BusyGroups::default(),
             operation_count: 0,
             selected: BTreeSet::new(),
         }
@@ -82,23 +89,60 @@ impl Backlog {
         &self.queue
     }
 
-    /// Queues and caches a message that was just read.
-    pub(crate) fn add(&mut self, place: MessagePlace, group: Option<Group>, message: Message) {
-        if self.queue.insert(place, group, 0) {
-            self.messages.insert(place, message);
-        } else {
-            self.messages.insert_waiting(place, message);
-        }
+    /// Number of messages that wait for an earlier one.
+    pub(crate) fn blocked_count(&self) -> usize {
+        self.queue.blocked_count()
     }
 
     /// Queues a message that is open in the ledger.
     pub(crate) fn enqueue(&mut self, place: MessagePlace, group: Option<Group>, due_ms: i64) {
-        self.queue.insert(place, group, due_ms);
+        if let Some(replaced) = self.queue.insert(place, group, due_ms) {
+            self.offers.remove(replaced);
+            self.selected.remove(&replaced);
+            if !self.is_busy(replaced) {
+                self.messages.wait(replaced);
+            }
+        }
     }
 
-    pub(crate) fn clear_queue(&mut self) {
+    /// Keeps an open message out of the queue until its position in its group is known.
+    pub(crate) fn withhold(&mut self, place: MessagePlace) {
+        self.queue.withhold(place);
+    }
+
+    /// Queues a withheld message, unless it was finished meanwhile.
+    pub(crate) fn admit(&mut self, place: MessagePlace, group: Option<Group>) {
+        if self.queue.is_withheld(place)
+            && let Some(open) = self.ledger().open(place)
+        {
+            self.enqueue(place, group, open.due_ms);
+        }
+    }
+
+    /// Empties the queue, so that the open messages can be queued in this order.
+    pub(crate) fn clear_queue(&mut self, ordering: DeliveryOrder) {
+        self.ordering = ordering;
         self.queue.clear();
         self.offers = Offers::default();
+        self.busy_groups = BusyGroups::default();
+        let busy: Vec<_> = self.busy.keys().copied().collect();
+        for place in busy {
+            self.occupy_group(place);
+        }
+    }
+
+    /// Holds back the ordered messages of the topic while a redrive has unread dead letters.
+    pub(crate) fn set_awaits_letters(&mut self, awaits_letters: bool) {
+        if self.queue.set_awaits_letters(awaits_letters) && awaits_letters {
+            self.withdraw_offers();
+        }
+    }
+
+    /// Makes the offered messages due again.
+    fn withdraw_offers(&mut self) {
+        for place in self.offers.withdraw() {
+            self.queue.retry(place, 0);
+        }
     }
 
     /// Limits the queue to the rate of the current redrive.
@@ -110,7 +154,13 @@ impl Backlog {
 
     /// Takes the next message that is due. It blocks its group until it is finished.
     pub(crate) fn take_due(&mut self, now_ms: i64) -> Option<MessagePlace> {
-        self.queue.take_due(now_ms)
+        loop {
+            let place = self.queue.take_due(now_ms)?;
+            let group = self.queue.group_of(place);
+            if !group.is_some_and(|group| self.busy_groups.hold_back(place, group)) {
+                return Some(place);
+            }
+        }
     }
 
     pub(crate) fn offers(&self) -> &Offers {
@@ -126,7 +176,10 @@ impl Backlog {
     /// A message of a group waits until the end of its predecessor is saved. Otherwise the next owner could deliver the
     /// predecessor after it.
     pub(crate) fn offer(&mut self, place: MessagePlace, message: &Message) {
-        let waits = self.queue.has_group(place) && self.progress.unsaved_count() > 0;
+        if self.queue.is_blocked(place) {
+            return self.queue.retry(place, 0);
+        }
+        let waits = self.queue.group_of(place).is_some() && self.progress.unsaved_count() > 0;
         let offer = Offer {
             partition: message.record.partition,
             offset: message.record.offset,
@@ -199,7 +252,7 @@ impl Backlog {
         self.queue.retry(place, 0);
     }
 
-    /// Caches a message that was decoded.
+    /// Caches a message that was just read or decoded.
     pub(crate) fn replace(&mut self, place: MessagePlace, message: Message) {
         self.messages.insert(place, message);
     }
@@ -248,7 +301,7 @@ impl Backlog {
     pub(crate) fn end(&mut self, operation: Operation) -> bool {
         let is_current = self.is_current(operation);
         if is_current {
-            self.busy.remove(&operation.place);
+            self.end_operation(operation.place);
         }
         is_current
     }
@@ -270,12 +323,14 @@ impl Backlog {
             .is_some_and(|operation| operation.purpose != Purpose::Lease)
     }
 
-    /// Whether a worker holds a redriven dead letter.
-    pub(crate) fn has_leased_letters(&self) -> bool {
+    /// Whether a redriven dead letter is leased, or is being sent in an order. A new redrive would repeat it at the same time.
+    pub(crate) fn has_exclusive_letters(&self) -> bool {
         let last_first = self.busy.values().rev();
         let mut letters =
             last_first.take_while(|operation| operation.place.source.origin == Origin::DeadLetters);
-        letters.any(|operation| operation.purpose == Purpose::Lease)
+        letters.any(|operation| {
+            operation.purpose == Purpose::Lease || self.queue.group_of(operation.place).is_some()
+        })
     }
 
     /// Number of messages that were attempted, and wait for their next attempt.
@@ -304,9 +359,7 @@ impl Backlog {
     pub(crate) fn clear_selected(&mut self) {
         self.selected.clear();
         self.messages.forget_decoded();
-        for place in self.offers.withdraw() {
-            self.queue.retry(place, 0);
-        }
+        self.withdraw_offers();
     }
 
     fn begin_for(&mut self, purpose: Purpose, place: MessagePlace) -> Operation {
@@ -318,14 +371,32 @@ impl Backlog {
             purpose,
         };
         self.busy.insert(place, operation);
+        self.occupy_group(place);
         operation
+    }
+
+    fn occupy_group(&mut self, place: MessagePlace) {
+        let message = self.messages.get(place);
+        if let Some(group) = message.and_then(|message| Group::of(&message.record, self.ordering)) {
+            self.busy_groups.begin(place, group);
+        }
+    }
+
+    fn end_operation(&mut self, place: MessagePlace) {
+        self.busy.remove(&place);
+        // The waiting message can have been finished meanwhile.
+        if let Some(waiting) = self.busy_groups.end(place)
+            && self.queue.group_of(waiting).is_some()
+        {
+            self.queue.retry(waiting, 0);
+        }
     }
 
     fn remove(&mut self, place: MessagePlace) {
         self.queue.finish(place);
         self.offers.remove(place);
         self.messages.remove(place);
-        self.busy.remove(&place);
+        self.end_operation(place);
         self.selected.remove(&place);
     }
 }

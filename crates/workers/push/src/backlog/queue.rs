@@ -1,20 +1,12 @@
 //! Determines which open message is attempted next.
 //!
 //! Messages of a group are attempted one at a time: only the first one is scheduled. Messages without ordering do
-//! not belong to a group.
+//! not belong to a group. Redriven messages are older than the others of their group, and come first.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-use flotilla_types::PartitionIndex;
-
+use super::Group;
 use crate::progress::{MessagePlace, Origin};
-
-/// Messages that are delivered in order.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Group {
-    Partition(PartitionIndex),
-    Key(bytes::Bytes),
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
@@ -23,9 +15,13 @@ pub(crate) struct Queue {
     /// Scheduled dead letters, if the redrive has a rate.
     slow: BTreeSet<(i64, MessagePlace)>,
     pace: Option<Pace>,
+    /// Whether the scheduled messages of the topic are left out of `due`, because a redrive has unread dead letters.
+    awaits_letters: bool,
     due_of: BTreeMap<MessagePlace, i64>,
     groups: HashMap<Group, VecDeque<(MessagePlace, i64)>>,
     group_of: BTreeMap<MessagePlace, Group>,
+    /// Messages whose position in their group is not known yet.
+    withheld: BTreeSet<MessagePlace>,
 }
 
 /// The rate of a redrive.
@@ -56,6 +52,20 @@ impl Queue {
             interval_us,
             next_us: 0,
         });
+        self.schedule_again();
+    }
+
+    /// While `awaits_letters` is true, no message of the topic that has a group is due. Returns whether that has changed.
+    pub(super) fn set_awaits_letters(&mut self, awaits_letters: bool) -> bool {
+        let is_changed =
+            std::mem::replace(&mut self.awaits_letters, awaits_letters) != awaits_letters;
+        if is_changed {
+            self.schedule_again();
+        }
+        is_changed
+    }
+
+    fn schedule_again(&mut self) {
         let scheduled: Vec<_> = self
             .due_of
             .iter()
@@ -66,25 +76,38 @@ impl Queue {
         }
     }
 
-    /// Adds a message at the end of its group. Returns false if it has to wait for earlier ones.
+    /// Adds a message behind those of its group that have the same origin. Returns the message that it has replaced as the first one.
     pub(crate) fn insert(
         &mut self,
         place: MessagePlace,
         group: Option<Group>,
         due_ms: i64,
-    ) -> bool {
+    ) -> Option<MessagePlace> {
+        self.withheld.remove(&place);
         let Some(group) = group else {
             self.schedule(place, due_ms);
-            return true;
+            return None;
         };
-        let members = self.groups.entry(group.clone()).or_default();
-        members.push_back((place, due_ms));
-        let is_first = members.len() == 1;
         self.group_of.insert(place, group);
-        if is_first {
-            self.schedule(place, due_ms);
+        let members = self.groups.entry(group).or_default();
+        let index = match place.source.origin {
+            Origin::Topic => members.len(),
+            Origin::DeadLetters => {
+                members.partition_point(|(member, _)| member.source.origin == Origin::DeadLetters)
+            }
+        };
+        members.insert(index, (place, due_ms));
+        if index > 0 {
+            return None;
         }
-        is_first
+        let replaced = members.get(1).map(|(member, _)| *member);
+        self.schedule(place, due_ms);
+        replaced.inspect(|member| self.unschedule(*member))
+    }
+
+    /// The message is not scheduled until it is [inserted](Self::insert).
+    pub(crate) fn withhold(&mut self, place: MessagePlace) {
+        self.withheld.insert(place);
     }
 
     /// Takes a message that is due. It blocks its group until it is [finished](Self::finish).
@@ -108,18 +131,14 @@ impl Queue {
     /// Reschedules a message that was taken.
     pub(crate) fn retry(&mut self, place: MessagePlace, due_ms: i64) {
         let group = self.group_of.get(&place);
-        let members = group.and_then(|group| self.groups.get_mut(group));
-        if let Some(members) = members
-            && members.front().is_some_and(|(first, _)| *first != place)
+        if let Some(members) = group.and_then(|group| self.groups.get_mut(group))
+            && let Some((_, due)) = members.iter_mut().find(|(member, _)| *member == place)
         {
-            // The ordering was changed during the attempt, and now the message has to wait for earlier ones.
-            let mut members = members.iter_mut();
-            if let Some((_, due)) = members.find(|(member, _)| *member == place) {
-                *due = due_ms;
-            }
-            return;
+            *due = due_ms;
         }
-        self.schedule(place, due_ms);
+        if !self.is_blocked(place) {
+            self.schedule(place, due_ms);
+        }
     }
 
     /// Lets a scheduled dead letter be taken without waiting for the rate.
@@ -134,6 +153,7 @@ impl Queue {
     /// Removes a message and schedules the next one of its group.
     pub(crate) fn finish(&mut self, place: MessagePlace) {
         self.unschedule(place);
+        self.withheld.remove(&place);
         let Some(group) = self.group_of.remove(&place) else {
             return;
         };
@@ -141,12 +161,10 @@ impl Queue {
             return;
         };
         let was_first = members.front().is_some_and(|(first, _)| *first == place);
-        if was_first {
-            members.pop_front();
-        } else if members.back().is_some_and(|(last, _)| *last == place) {
+        if members.back().is_some_and(|(last, _)| *last == place) {
             members.pop_back();
-        } else {
-            members.retain(|(member, _)| *member != place);
+        } else if let Some(index) = members.iter().position(|(member, _)| *member == place) {
+            members.remove(index);
         }
         let next = members.front().copied();
         if members.is_empty() {
@@ -162,8 +180,23 @@ impl Queue {
         self.due_of.contains_key(&place)
     }
 
-    pub(crate) fn has_group(&self, place: MessagePlace) -> bool {
-        self.group_of.contains_key(&place)
+    pub(crate) fn group_of(&self, place: MessagePlace) -> Option<Group> {
+        self.group_of.get(&place).copied()
+    }
+
+    pub(crate) fn is_withheld(&self, place: MessagePlace) -> bool {
+        self.withheld.contains(&place)
+    }
+
+    /// Whether the message waits for an earlier one, or may have to.
+    pub(crate) fn is_blocked(&self, place: MessagePlace) -> bool {
+        let group = self.group_of.get(&place);
+        let first = group.and_then(|group| self.groups.get(group)?.front());
+        first.is_some_and(|(first, _)| *first != place) || self.is_withheld(place)
+    }
+
+    pub(super) fn blocked_count(&self) -> usize {
+        self.group_of.len() - self.groups.len() + self.withheld.len()
     }
 
     /// Whether other messages of its group wait for this one.
@@ -200,6 +233,13 @@ impl Queue {
 
     fn schedule(&mut self, place: MessagePlace, due_ms: i64) {
         self.unschedule(place);
+        self.due_of.insert(place, due_ms);
+        if self.awaits_letters
+            && place.source.origin == Origin::Topic
+            && self.group_of.contains_key(&place)
+        {
+            return;
+        }
         let is_slow = self.pace.is_some() && place.source.origin == Origin::DeadLetters;
         let due = if is_slow {
             &mut self.slow
@@ -207,7 +247,6 @@ impl Queue {
             &mut self.due
         };
         due.insert((due_ms, place));
-        self.due_of.insert(place, due_ms);
     }
 
     fn unschedule(&mut self, place: MessagePlace) {
@@ -220,7 +259,7 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_types::Offset;
+    use flotilla_types::{Offset, PartitionIndex};
 
     use super::*;
     use crate::progress::Source;
@@ -235,10 +274,57 @@ mod tests {
         }
     }
 
+    fn letter(offset: u64) -> MessagePlace {
+        let mut place = place(offset);
+        place.source.origin = Origin::DeadLetters;
+        place
+    }
+
+    #[test]
+    fn redriven_messages_come_first_and_others_keep_their_delay() {
+        let mut queue = Queue::default();
+        let group = Some(Group::Key(7));
+        queue.insert(place(5), group, 0);
+        assert_eq!(queue.take_due(1), Some(place(5)));
+        queue.retry(place(5), 100);
+        assert_eq!(queue.insert(letter(0), group, 0), Some(place(5)));
+        assert_eq!(queue.insert(letter(1), group, 0), None);
+        for redriven in [letter(0), letter(1)] {
+            assert_eq!(queue.take_due(200), Some(redriven));
+            assert_eq!(queue.take_due(200), None);
+            queue.finish(redriven);
+        }
+        assert_eq!(queue.next_due_ms(), Some(100));
+    }
+
+    #[test]
+    fn keys_of_the_topic_wait_until_all_dead_letters_are_read() {
+        let mut queue = Queue::default();
+        queue.insert(place(0), Some(Group::Key(7)), 0);
+        queue.set_awaits_letters(true);
+        queue.insert(letter(0), Some(Group::Key(8)), 0);
+        assert_eq!(queue.take_due(1), Some(letter(0)));
+        assert_eq!(queue.next_due_ms(), None);
+        queue.set_awaits_letters(false);
+        assert_eq!(queue.take_due(1), Some(place(0)));
+    }
+
+    #[test]
+    fn withheld_message_is_not_scheduled_by_a_retry() {
+        let mut queue = Queue::default();
+        queue.withhold(place(0));
+        queue.retry(place(0), 0);
+        assert_eq!(queue.take_due(1), None);
+        queue.insert(place(0), None, 0);
+        assert_eq!(queue.take_due(1), Some(place(0)));
+    }
+
     #[test]
     fn unordered_retry_does_not_block_other_messages() {
         let mut queue = Queue::default();
-        assert!((0..3).all(|offset| queue.insert(place(offset), None, 0)));
+        for offset in 0..3 {
+            queue.insert(place(offset), None, 0);
+        }
         assert_eq!(queue.take_due(1), Some(place(0)));
         queue.retry(place(0), 100);
         assert_eq!(queue.take_due(1), Some(place(1)));
@@ -264,11 +350,6 @@ mod tests {
     #[test]
     fn a_rate_applies_to_dead_letters_only() {
         let mut queue = Queue::default();
-        let letter = |offset| {
-            let mut place = place(offset);
-            place.source.origin = Origin::DeadLetters;
-            place
-        };
         for offset in 0..1_000 {
             queue.insert(letter(offset), None, 0);
         }
@@ -292,14 +373,13 @@ mod tests {
     #[test]
     fn messages_of_a_key_wait_for_one_another() {
         let mut queue = Queue::default();
-        let group =
-            |name: &'static str| Some(Group::Key(bytes::Bytes::from_static(name.as_bytes())));
-        assert!(queue.insert(place(0), group("a"), 0));
-        assert!(!queue.insert(place(1), group("a"), 0));
-        assert!(queue.insert(place(2), group("b"), 0));
+        for (offset, key) in [(0, 7), (1, 7), (2, 8)] {
+            queue.insert(place(offset), Some(Group::Key(key)), 0);
+        }
+        assert_eq!(queue.blocked_count(), 1);
         assert_eq!(queue.take_due(1), Some(place(0)));
         assert_eq!(queue.take_due(1), Some(place(2)));
-        assert_eq!(queue.take_due(1), None, "the second one of a waits");
+        assert_eq!(queue.take_due(1), None, "the second one of its key waits");
         queue.retry(place(0), 50);
         queue.finish(place(2));
         assert_eq!(queue.take_due(40), None);

@@ -42,10 +42,7 @@ impl Delivery {
         self.reading.read_keys(self.backlog.ledger(), &self.lag);
         self.reading.read_all(&mut self.backlog);
         if self.surveyor.is_idle() {
-            let survey = self.surveyor.latest();
-            let expiring =
-                survey.and_then(|survey| self.expiry.timestamps(survey, &self.backlog, &self.lag));
-            self.surveyor.start(self.backlog.ledger(), expiring);
+            self.surveyor.start(self.backlog.ledger());
         }
         if self.surveyor.latest().is_some() {
             self.lag.start(self.backlog.ledger());
@@ -57,7 +54,6 @@ impl Delivery {
     }
 
     pub(super) fn on_configured(&mut self) -> ControlFlow<Exit> {
-        let ordering = self.settings.subscription().config.ordering;
         let (version, before) = (
             self.settings.subscription().version,
             self.settings.entries(),
@@ -72,7 +68,6 @@ impl Delivery {
             Update::Upgraded => return ControlFlow::Break(Exit::Stopped),
         }
         let config = &self.settings.subscription().config;
-        let is_other_order = config.ordering != ordering;
         self.throttle.set_max(config.max_in_flight);
         self.settle_pause();
         self.load_settings();
@@ -86,9 +81,6 @@ impl Delivery {
         self.save_throttle();
         self.advance_requests();
         self.advance_queries();
-        if is_other_order && self.surveyor.latest().is_some() {
-            self.reading.rebuild_queue(&mut self.backlog, &self.lag);
-        }
         ControlFlow::Continue(())
     }
 
@@ -118,7 +110,12 @@ impl Delivery {
             self.batches.release_all();
             self.throttle.recovery_mut().forget_filtered();
         }
-        self.reading.configure(self.settings.config());
+        self.reading.set_reports_expired(self.saves_expiring());
+        let additions = self.settings.partitions_added_at();
+        let is_other_order = self.reading.configure(self.settings.config(), additions);
+        if is_other_order && self.surveyor.latest().is_some() {
+            self.reading.rebuild_queue(&mut self.backlog, &self.lag);
+        }
     }
 
     pub(super) fn on_saved(&mut self) {
@@ -135,9 +132,13 @@ impl Delivery {
             Ok(Prepared::Rewind(rewind)) => {
                 let rewound = self.reading.rewind(&rewind, &mut self.backlog);
                 tracing::info!(subscription = %self.context.subscription, rewound.repeated, rewound.skipped, "rewound");
+                self.expiry.reset();
+                if self.reading.has_moved_keys() {
+                    self.reading.rebuild_queue(&mut self.backlog, &self.lag);
+                }
             }
-            // It is prepared again later, because it would end the leases of the current one.
-            Ok(Prepared::Redrive(_)) if self.backlog.has_leased_letters() => {}
+            // It is prepared again later, because it would end the attempts of the current one.
+            Ok(Prepared::Redrive(_)) if self.backlog.has_exclusive_letters() => {}
             Ok(Prepared::Redrive(redrive)) => {
                 self.reading.start_redrive(redrive, &mut self.backlog);
             }
@@ -169,10 +170,11 @@ impl Delivery {
         let mut is_recreated = self.follow(Origin::Topic, survey.topic, &survey);
         if let Some(dead_letters) = &survey.dead_letters {
             is_recreated |= self.follow(Origin::DeadLetters, dead_letters.topic, &survey);
-            for (partition, start) in &dead_letters.starts {
-                self.reading.skip_expired_letters(
-                    *partition,
-                    *start,
+            // A later redrive can have found a new topic since the survey.
+            if self.backlog.ledger().topics.get(&Origin::DeadLetters) == Some(&dead_letters.topic) {
+                self.reading.drop_deleted(
+                    Origin::DeadLetters,
+                    &dead_letters.starts,
                     &mut self.backlog,
                     &self.report,
                 );
@@ -197,8 +199,13 @@ impl Delivery {
         let now = Instant::now();
         let arrived = self.lag.note(measured);
         self.reading.note_whole(&measured.whole);
-        self.expiry.note_vanished(measured);
-        if let Some(survey) = self.surveyor.latest() {
+        self.expiry
+            .look_for_deleted(measured, self.backlog.ledger());
+        if let Some(survey) = self.surveyor.latest()
+            && self.saves_expiring()
+        {
+            self.expiry
+                .look_for_overdue(survey, measured, self.backlog.ledger());
             expiry::mark(survey, measured, &self.lag, self.backlog.progress_mut());
         }
         if measured.lag.messages == 0 && !self.backlog.ledger().has_open(Origin::Topic) {
@@ -233,7 +240,7 @@ impl Delivery {
         );
         if is_recreated {
             // Pending results belong to the earlier topic.
-            self.expiry.abort();
+            self.expiry.reset();
             if origin == Origin::Topic {
                 self.lag.forget_offsets();
             }

@@ -25,7 +25,6 @@ use std::time::Duration;
 
 use flotilla_client::ClientError;
 use flotilla_client::internal::compute_share;
-use flotilla_protocol::limits::QUEUE_LEASES_MAX;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -37,7 +36,7 @@ use crate::backlog::Backlog;
 use crate::context::Context;
 use crate::dead_letters::{DeadLetters, Written};
 use crate::decoding::{Batch, Batches};
-use crate::expiry::{Expiring, Expiry};
+use crate::expiry::{Expiry, ExpiryEvent};
 use crate::filtering::{Filtered, Filtering};
 use crate::leases::{Confirmations, LeaseEvent, Leases};
 use crate::metadata_changes::MetadataChanges;
@@ -87,9 +86,9 @@ enum DeliveryEvent {
     Lease(LeaseEvent),
     Filtered(Filtered),
     Decoded(Batch),
-    DeadLetter(Box<Written>),
+    DeadLetter(Written),
     Read(Read),
-    Expiring(Expiring),
+    Expiry(ExpiryEvent),
     Request(Result<Prepared, ClientError>),
     Query(QueryResult),
     Surveyed(Result<Survey, ClientError>),
@@ -200,9 +199,9 @@ impl Delivery {
             Some(attempted) = self.attempts.next() => DeliveryEvent::Attempted(attempted),
             Some(filtered) = self.filtering.next() => DeliveryEvent::Filtered(filtered),
             Some(batch) = self.batches.next() => DeliveryEvent::Decoded(batch),
-            Some(written) = self.dead_letters.next() => DeliveryEvent::DeadLetter(Box::new(written)),
+            Some(written) = self.dead_letters.next() => DeliveryEvent::DeadLetter(written),
             read = self.reading.next(may_read) => DeliveryEvent::Read(read),
-            Some(expiring) = self.expiry.next() => DeliveryEvent::Expiring(expiring),
+            Some(event) = self.expiry.next() => DeliveryEvent::Expiry(event),
             Some(prepared) = self.requests.next() => DeliveryEvent::Request(prepared),
             Some(result) = self.queries.next() => DeliveryEvent::Query(result),
             Some(surveyed) = self.surveyor.next() => DeliveryEvent::Surveyed(surveyed),
@@ -225,9 +224,9 @@ impl Delivery {
             DeliveryEvent::Lease(event) => self.on_lease_event(event),
             DeliveryEvent::Filtered(filtered) => self.on_filtered(&filtered),
             DeliveryEvent::Decoded(batch) => self.on_decoded(batch),
-            DeliveryEvent::DeadLetter(written) => self.on_dead_letter(*written),
+            DeliveryEvent::DeadLetter(written) => self.on_dead_letter(written),
             DeliveryEvent::Read(read) => self.on_read(read),
-            DeliveryEvent::Expiring(expiring) => self.on_expiring(expiring),
+            DeliveryEvent::Expiry(event) => self.on_expiry(event),
             DeliveryEvent::Request(prepared) => self.on_request(prepared),
             DeliveryEvent::Query(result) => self.on_query(result),
             DeliveryEvent::Surveyed(surveyed) => self.on_surveyed(surveyed),
@@ -245,9 +244,7 @@ impl Delivery {
     async fn drain(mut self) -> Result<(), ClientError> {
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         self.save_throttle();
-        if let Some(leases) = self.leases.take() {
-            leases.hand_over(&mut self.backlog, self.context.now());
-        }
+        self.hand_over_leases();
         while !self.is_drained() {
             select! {
                 () = sleep_until(deadline) => return Ok(()),
@@ -268,8 +265,8 @@ impl Delivery {
 
     /// Maximum number of open requests or leases at this time.
     fn window_size(&self) -> usize {
-        if self.leases.is_some() {
-            return QUEUE_LEASES_MAX;
+        if let Some(leases) = &self.leases {
+            return leases.count_max();
         }
         self.throttle.size(Instant::now(), self.context.now())
     }

@@ -1,9 +1,10 @@
 //! Moves messages between the parts: from the backlog through the filter to an attempt, and from there to the next step.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_client::Timestamp;
 use flotilla_client::admin::AttemptOutcome;
+use flotilla_client::{Offset, PartitionIndex, Timestamp};
 use flotilla_filter::OverBudget;
 use tokio::task::yield_now;
 use tokio::time::Instant;
@@ -14,11 +15,11 @@ use crate::attempted::Attempted;
 use crate::backlog::{Message, Operation};
 use crate::dead_letters::Written;
 use crate::endpoint::{Ended, Health, Verdict};
-use crate::expiry::Expiring;
+use crate::expiry::{self, ExpiryEvent};
 use crate::filtering::{Check, Filtered};
 use crate::leases::Leases;
 use crate::pausing;
-use crate::progress::{Fate, MessagePlace, OpenMessage, Waiting};
+use crate::progress::{Fate, MessagePlace, OpenMessage, Origin, Waiting};
 use crate::reading::Read;
 use crate::retries::{self, Cause, NextStep};
 use crate::throttle::{Restriction, Sample, later};
@@ -47,6 +48,8 @@ impl Delivery {
     /// Starts attempts for due messages, or offers them to workers, until a limit is reached.
     pub(super) async fn start_attempts(&mut self) {
         let now_ms = self.context.now().as_millis();
+        let awaits_letters = self.reading.awaits_letters(self.backlog.ledger());
+        self.backlog.set_awaits_letters(awaits_letters);
         let mut filtered = 0;
         loop {
             if self.is_full() || Instant::now() < self.attempts.next_start() {
@@ -63,6 +66,11 @@ impl Delivery {
                 self.backlog.dequeue(place);
                 continue;
             };
+            if self.reading.is_deleted(place) {
+                self.reading
+                    .drop_messages(&[place], &mut self.backlog, &self.report);
+                continue;
+            }
             let Some(message) = self.backlog.message(place).cloned() else {
                 self.reading.refetch(place, now_ms, &mut self.backlog);
                 continue;
@@ -256,20 +264,32 @@ impl Delivery {
         let stored = self
             .dead_letters
             .on_written(written, &self.backlog, &mut self.report);
-        let Some(operation) = stored else {
-            return;
-        };
-        if self.backlog.end(operation) {
-            self.finish_as(operation.place(), Fate::DeadLettered);
+        for operation in stored {
+            if self.backlog.end(operation) {
+                self.finish_as(operation.place(), Fate::DeadLettered);
+            }
         }
         self.read_expiring();
+    }
+
+    /// Nobody waits for the messages of a queue that a consumer has created just by trying a share group.
+    pub(super) fn saves_expiring(&self) -> bool {
+        let options = self.settings.delivery();
+        options.saves_expiring_unused || !options.is_queue() || self.backlog.ledger().has_leased
+    }
+
+    pub(super) fn saved_before(&self) -> BTreeMap<PartitionIndex, Offset> {
+        let ledger = self.saves_expiring().then(|| self.backlog.ledger());
+        expiry::saved_before(self.surveyor.latest(), ledger)
     }
 
     pub(super) fn read_expiring(&mut self) {
         // An owner without access to the topic may still be able to read the dead letters.
         if let Some(survey) = self.surveyor.latest()
             && !self.settings.is_refused()
+            && self.saves_expiring()
             && !self.dead_letters.is_behind()
+            && !self.dead_letters.is_writing_in_order()
         {
             let is_stuck = self.is_paused() || self.is_down() || self.batches.failure().is_some();
             let rules = self.settings.rules();
@@ -278,14 +298,24 @@ impl Delivery {
         }
     }
 
-    pub(super) fn on_expiring(&mut self, expiring: Expiring) {
-        expiring.save(
-            self.settings.rules(),
-            &mut self.backlog,
-            &mut self.reading,
-            &mut self.dead_letters,
-            &mut self.report,
-        );
+    pub(super) fn on_expiry(&mut self, event: ExpiryEvent) {
+        match event {
+            ExpiryEvent::Read(expiring) => expiring.save(
+                self.settings.rules(),
+                &mut self.backlog,
+                &mut self.reading,
+                &mut self.dead_letters,
+                &mut self.report,
+            ),
+            ExpiryEvent::LogStarts(Ok(starts)) => {
+                self.reading
+                    .drop_deleted(Origin::Topic, &starts, &mut self.backlog, &self.report);
+            }
+            ExpiryEvent::LogStarts(Err(error)) => {
+                self.report.note_unreadable(&self.context.topic, &error);
+            }
+            ExpiryEvent::Found => self.read_expiring(),
+        }
     }
 
     /// Whether the endpoint or the workers have been away for so long that they are unlikely to take a backlog soon.

@@ -1,31 +1,32 @@
 //! Fills the backlog: reads new messages, open messages of the previous owner, and messages that were evicted from memory.
 
+mod merge;
+mod open_limits;
 mod positions;
 mod reader;
 mod refetches;
 mod requested;
 mod sorting;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::admin::{IdSuffix, TopicRecoveries};
 use flotilla_client::{
-    ClientError, ConsumerRecord, DeliveryOrder, FetchedRecords, PartitionIndex, SubscriptionConfig,
-    TopicId,
+    ClientError, ConsumerRecord, DeliveryOrder, FetchedRecords, Offset, PartitionIndex,
+    SubscriptionConfig, Timestamp, TopicId,
 };
 use flotilla_net::memory::budget;
-use flotilla_types::Defect;
 
-use self::reader::Reader;
+use self::merge::{Listed, Merge};
+use self::reader::{Demand, Reader};
 use self::refetches::{Refetched, Refetches};
 pub(crate) use self::requested::Rewind;
 use self::sorting::{Found, Sorted, Sorting};
 use crate::backlog::{Backlog, Group, Message};
 use crate::context::Context;
 use crate::dead_letters::dead_letter;
-use crate::limits::SUBSCRIPTION_OPEN_MAX;
 use crate::progress::{Event, Ledger, MessagePlace, Origin, Source};
 use crate::report::Report;
 use crate::select::select;
@@ -34,8 +35,6 @@ use crate::topic::{LagMeter, Survey, is_gone};
 /// Read-ahead limits: the lower bound for the number of messages, and the maximum number of bytes.
 const READ_AHEAD_MIN: usize = 256;
 pub(crate) const READ_AHEAD_BYTES_MAX: usize = 32 << 20;
-/// Maximum number of open messages of a partition that is delivered in order.
-const ORDERED_OPEN_MAX: usize = 1_000;
 /// Delay before open messages are read again after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -44,7 +43,15 @@ pub(crate) struct Reading {
     reader: Reader,
     refetches: Refetches,
     sorting: Sorting,
+    merge: Merge,
+    /// The ordering for which the queue was built.
     ordering: DeliveryOrder,
+    /// When partitions were added to the topic, if that concerns the ordering.
+    additions: Vec<Timestamp>,
+    /// The latest known log start offsets.
+    log_starts: BTreeMap<Source, Offset>,
+    /// Whether it is reported that messages were deleted before their delivery.
+    reports_expired: bool,
     max_redrives: u32,
     /// Number of partitions of the topic. `None` until the first survey.
     partitions: Option<u32>,
@@ -62,6 +69,7 @@ pub(crate) struct Read(ReadKind);
 
 enum ReadKind {
     Keys(Sorted),
+    Ranks(Listed),
     Evicted(Refetched),
     New(Origin, Result<Vec<ConsumerRecord>, ClientError>),
 }
@@ -76,7 +84,11 @@ impl Reading {
             context,
             refetches: Refetches::default(),
             sorting: Sorting::default(),
+            merge: Merge::Off,
             ordering: config.ordering,
+            additions: Vec::new(),
+            log_starts: BTreeMap::new(),
+            reports_expired: true,
             max_redrives: config.max_redrives,
             partitions: None,
             has_gaps: false,
@@ -86,9 +98,59 @@ impl Reading {
         })
     }
 
-    pub(crate) fn configure(&mut self, config: &SubscriptionConfig) {
+    /// Returns whether the order has changed. Then the queue has to be rebuilt.
+    pub(crate) fn configure(
+        &mut self,
+        config: &SubscriptionConfig,
+        additions: &[Timestamp],
+    ) -> bool {
+        let additions = match config.ordering {
+            DeliveryOrder::Key => additions,
+            DeliveryOrder::None | DeliveryOrder::Partition => &[],
+        };
+        let is_other_order = self.ordering != config.ordering || self.additions != additions;
         self.ordering = config.ordering;
+        self.additions = additions.to_vec();
         self.max_redrives = config.max_redrives;
+        is_other_order
+    }
+
+    pub(crate) fn set_reports_expired(&mut self, reports_expired: bool) {
+        self.reports_expired = reports_expired;
+    }
+
+    /// Whether the messages of a key can be in several partitions.
+    pub(crate) fn has_moved_keys(&self) -> bool {
+        !self.additions.is_empty()
+    }
+
+    /// Whether the messages of the topic wait, because an unread dead letter can be an earlier one of their group.
+    pub(crate) fn awaits_letters(&self, ledger: &Ledger) -> bool {
+        if self.ordering == DeliveryOrder::None {
+            return false;
+        }
+        let redrive = ledger.redrive.iter();
+        let mut partitions = redrive.flat_map(|redrive| redrive.selected.keys());
+        partitions.any(|&partition| {
+            let origin = Origin::DeadLetters;
+            let source = Source { origin, partition };
+            self.sorting.has(source) || may_have_unread(source, ledger)
+        })
+    }
+
+    /// Why messages wait that are the first of their group, as far as it is known.
+    pub(crate) fn order_detail(&self, ledger: &Ledger) -> Option<String> {
+        if self.awaits_letters(ledger) {
+            return Some(format!(
+                "to keep their order, newer messages wait until the redrive has read all its dead letters from {}: if that takes too \
+                 long, cancel it, and redrive in parts with --max-messages",
+                self.context.dead_letters
+            ));
+        }
+        let partition = self.merge.awaited()?;
+        Some(format!(
+            "partitions were added, so newer messages wait until the earlier ones of partition {partition} are read"
+        ))
     }
 
     pub(crate) fn note_survey(&mut self, survey: &Survey) {
@@ -132,6 +194,9 @@ impl Reading {
     /// Whether the read-ahead limits permit more messages, if `window` attempts can be in flight. Leased messages have a limit
     /// of their own.
     pub(crate) fn has_room(&self, backlog: &Backlog, window: usize, leased_bytes: usize) -> bool {
+        if self.awaits_letters(backlog.ledger()) {
+            return self.prefers_letters();
+        }
         let now_ms = self.context.now().as_millis();
         // All subscriptions of the node share the memory. Each can always read when it has nothing to send.
         let is_short = budget().subscriptions.is_short();
@@ -146,10 +211,18 @@ impl Reading {
 
     /// Waits for the next read. New messages are returned only if `wants_new` is true. Cancel safe.
     pub(crate) async fn next(&mut self, wants_new: bool) -> Read {
+        let demand = if !wants_new {
+            Demand::Nothing
+        } else if self.prefers_letters() {
+            Demand::DeadLetters
+        } else {
+            Demand::All
+        };
         Read(select! {
+            Some(listed) = self.merge.next() => ReadKind::Ranks(listed),
             Some(sorted) = self.sorting.next() => ReadKind::Keys(sorted),
             Some(refetched) = self.refetches.next() => ReadKind::Evicted(refetched),
-            (origin, records) = self.reader.next(wants_new) => ReadKind::New(origin, records),
+            (origin, records) = self.reader.next(demand) => ReadKind::New(origin, records),
         })
     }
 
@@ -162,6 +235,12 @@ impl Reading {
     ) {
         match read.0 {
             ReadKind::Keys(sorted) => self.on_sorted(sorted, backlog, lag, report),
+            ReadKind::Ranks(listed) => {
+                if let Err(error) = self.merge.on_listed(listed) {
+                    report.note_unreadable(&self.context.topic, &error);
+                }
+                self.advance_merge(backlog);
+            }
             ReadKind::Evicted(refetched) => self.on_refetched(refetched, backlog, report),
             ReadKind::New(origin, records) => self.on_records(origin, records, backlog, report),
         }
@@ -169,10 +248,10 @@ impl Reading {
 
     /// Rebuilds the queue from the open messages in the ledger.
     pub(crate) fn rebuild_queue(&mut self, backlog: &mut Backlog, lag: &LagMeter) {
-        backlog.clear_queue();
+        backlog.clear_queue(self.ordering);
         self.refetches = Refetches::default();
         self.sorting = Sorting::default();
-        let is_by_key = self.ordering == DeliveryOrder::Key;
+        self.merge = Merge::new(&self.context, &self.additions, backlog.ledger());
         let sources: Vec<_> = backlog.ledger().sources.keys().copied().collect();
         for source in sources {
             let progress = backlog.ledger().progress(source).into_iter();
@@ -180,15 +259,19 @@ impl Reading {
                 .flat_map(|progress| &progress.open)
                 .map(|(offset, open)| (*offset, open.due_ms))
                 .collect();
-            if is_by_key && source.origin == Origin::Topic && !open.is_empty() {
-                self.reader.stop(source);
-                self.sorting.add(source, Duration::ZERO);
-                continue;
-            }
             for (offset, due_ms) in open {
                 let place = MessagePlace { source, offset };
-                let group = self.group_of(source, backlog.message(place));
-                backlog.enqueue(place, group, due_ms);
+                match (self.ordering, source.origin) {
+                    (DeliveryOrder::None, _) => backlog.enqueue(place, None, due_ms),
+                    (DeliveryOrder::Partition, Origin::Topic) => {
+                        backlog.enqueue(place, Some(Group::Partition(source.partition)), due_ms);
+                    }
+                    _ => {
+                        backlog.withhold(place);
+                        self.reader.stop(source);
+                        self.sorting.add(source, Duration::ZERO);
+                    }
+                }
             }
         }
         self.read_keys(backlog.ledger(), lag);
@@ -196,7 +279,8 @@ impl Reading {
 
     /// Starts to read the keys of open messages that are not queued yet.
     pub(crate) fn read_keys(&mut self, ledger: &Ledger, lag: &LagMeter) {
-        self.sorting.start(&self.context, ledger, lag);
+        self.sorting
+            .start(&self.context, self.ordering, ledger, lag);
     }
 
     /// Starts reading all partitions at the next offset in the ledger.
@@ -205,6 +289,7 @@ impl Reading {
             let origin = Origin::Topic;
             self.read_on(Source { origin, partition }, backlog.ledger());
         }
+        self.advance_merge(backlog);
         backlog.apply_redrive_rate();
         let ledger = backlog.ledger();
         for &partition in ledger
@@ -219,20 +304,8 @@ impl Reading {
 
     /// Starts reading a partition, unless it is already being read or has too many open messages.
     pub(crate) fn read_on(&mut self, source: Source, ledger: &Ledger) {
-        if self.reader.reads(source) {
-            return;
-        }
-        let next = ledger.next(source);
-        let is_wanted = match source.origin {
-            Origin::Topic => self.partitions.is_some(),
-            Origin::DeadLetters => {
-                let offsets = ledger.redriven_offsets(source.partition);
-                offsets.is_some_and(|offsets| offsets.next_from(next).is_some())
-            }
-        };
-        let is_wanted = is_wanted && !self.sorting.has(source);
-        if is_wanted && ledger.open_count_of(source) <= self.open_max(source, ledger) / 2 {
-            self.reader.start(source, next);
+        if !self.reader.reads(source) && self.is_wanted(source, ledger) {
+            self.reader.start(source, ledger.next(source));
         }
     }
 
@@ -241,22 +314,12 @@ impl Reading {
     pub(crate) fn top_up(&mut self, ledger: &Ledger) {
         for (&source, progress) in &ledger.sources {
             let is_idle = !self.reader.reads(source) && !self.sorting.has(source);
-            let has_room = progress.open.len() < self.open_max(source, ledger);
+            let has_room =
+                progress.open.len() < self.open_max(source, ledger) && self.merge.has_room(source);
             if source.origin == Origin::Topic && self.partitions.is_some() && is_idle && has_room {
                 self.reader.start(source, progress.next);
             }
         }
-    }
-
-    /// A partition of the topic whose newer messages wait because too many are open, with their number.
-    pub(crate) fn full_partition(&self, ledger: &Ledger) -> Option<(PartitionIndex, usize)> {
-        let mut sources = ledger
-            .sources
-            .iter()
-            .filter(|(source, _)| source.origin == Origin::Topic);
-        let (source, progress) = sources
-            .find(|(source, progress)| progress.open.len() >= self.open_max(**source, ledger))?;
-        Some((source.partition, progress.open.len()))
     }
 
     /// Marks a message as done. Its partition is read again if it had too many open messages.
@@ -310,12 +373,53 @@ impl Reading {
         let gone =
             places.filter(|place| is_gone(fetched, place.offset) && !backlog.is_busy(*place));
         let gone: Vec<_> = gone.collect();
-        if !gone.is_empty() {
-            report.note_expired(gone.len() as u64);
-        }
-        for place in gone {
+        self.drop_messages(&gone, backlog, report);
+    }
+
+    /// Finishes open messages that the log no longer has.
+    pub(crate) fn drop_messages(
+        &mut self,
+        places: &[MessagePlace],
+        backlog: &mut Backlog,
+        report: &Report,
+    ) {
+        self.note_expired(places.len() as u64, report);
+        for &place in places {
             self.refetches.take(place);
             self.finish(place, backlog);
+        }
+    }
+
+    fn note_expired(&self, count: u64, report: &Report) {
+        if count > 0 && self.reports_expired {
+            report.note_expired(count);
+        }
+    }
+
+    /// Whether a partition that is not being read should be.
+    fn is_wanted(&self, source: Source, ledger: &Ledger) -> bool {
+        may_have_unread(source, ledger)
+            && self.partitions.is_some()
+            && !self.sorting.has(source)
+            && self.merge.has_room(source)
+            && ledger.open_count_of(source) <= self.open_max(source, ledger) / 2
+    }
+
+    /// Dead letters that have an order are read before all other messages, and beyond the limits of the read-ahead.
+    fn prefers_letters(&self) -> bool {
+        self.ordering != DeliveryOrder::None && self.reader.reads_any(Origin::DeadLetters)
+    }
+
+    fn advance_merge(&mut self, backlog: &mut Backlog) {
+        let position_of = |source: Source, ledger: &Ledger| match ledger.progress(source) {
+            Some(progress) if self.sorting.has(source) => progress.first_unfinished(),
+            _ => {
+                let read = self.reader.position(source.partition);
+                ledger.next(source).max(read.unwrap_or(Offset::ZERO))
+            }
+        };
+        for source in self.merge.advance(backlog, position_of) {
+            self.read_on(source, backlog.ledger());
         }
     }
 
@@ -337,16 +441,27 @@ impl Reading {
                 return;
             }
         };
-        let mut sources = BTreeSet::new();
+        let mut places = Vec::with_capacity(records.len());
         for record in records {
             let partition = record.partition;
+            let offset = record.offset;
             let source = Source { origin, partition };
             self.add(source, record, backlog, report);
-            sources.insert(source);
+            places.push(MessagePlace { source, offset });
+        }
+        self.advance_merge(backlog);
+        if self.ordering != DeliveryOrder::None {
+            for &place in places.iter().rev() {
+                if origin == Origin::DeadLetters || !backlog.queue().is_scheduled(place) {
+                    backlog.evict_if_full(place);
+                }
+            }
         }
         let ledger = backlog.ledger();
-        for source in sources {
-            if ledger.open_count_of(source) >= self.open_max(source, ledger) {
+        for source in BTreeSet::from_iter(places.iter().map(|place| place.source)) {
+            if ledger.open_count_of(source) >= self.open_max(source, ledger)
+                || self.merge.is_ahead(source)
+            {
                 self.reader.stop(source);
             }
         }
@@ -378,7 +493,13 @@ impl Reading {
         if source.origin == Origin::DeadLetters && self.is_held(&message, backlog.ledger()) {
             return backlog.progress_mut().change(Event::Hold(place));
         }
-        backlog.add(place, self.group_of(source, Some(&message)), message);
+        let group = Group::of(&message.record, self.ordering);
+        backlog.replace(place, message);
+        if self.merge.hold(place, group) {
+            backlog.withhold(place);
+        } else {
+            backlog.enqueue(place, group, 0);
+        }
     }
 
     fn on_refetched(&mut self, refetched: Refetched, backlog: &mut Backlog, report: &mut Report) {
@@ -438,36 +559,27 @@ impl Reading {
         for (offset, found) in found {
             let place = MessagePlace { source, offset };
             // It may have been saved as a dead letter meanwhile.
-            let Some(open) = backlog.ledger().open(place) else {
+            if !backlog.queue().is_withheld(place) {
                 continue;
-            };
+            }
             match found {
-                Found::Key(key) => backlog.enqueue(place, key.map(Group::Key), open.due_ms),
-                Found::Gone if backlog.is_busy(place) => {}
-                Found::Gone => {
-                    report.note_expired(1);
-                    self.finish(place, backlog);
+                Found::Group(group) => {
+                    if !self.merge.hold(place, group) {
+                        backlog.admit(place, group);
+                    }
                 }
+                Found::Gone if backlog.is_busy(place) => backlog.admit(place, None),
+                Found::Gone => self.drop_messages(&[place], backlog, report),
             }
         }
+        self.advance_merge(backlog);
         self.read_on(source, backlog.ledger());
         self.read_keys(backlog.ledger(), lag);
     }
 
-    /// Maximum number of open messages per partition, so that one partition cannot use up the limit of the
-    /// subscription. Dead letters that wait because of the rate of a redrive are not read far ahead.
-    fn open_max(&self, source: Source, ledger: &Ledger) -> usize {
-        let redrive = ledger.redrive.as_ref();
-        let is_slow = redrive.is_some_and(|redrive| redrive.rate.is_some());
-        if source.origin == Origin::DeadLetters && is_slow {
-            return READ_AHEAD_MIN;
-        }
-        let share = SUBSCRIPTION_OPEN_MAX / (self.partitions.unwrap_or(1) as usize).max(1);
-        match self.ordering {
-            DeliveryOrder::Partition => share.min(ORDERED_OPEN_MAX),
-            DeliveryOrder::None | DeliveryOrder::Key => share,
-        }
-        .max(READ_AHEAD_MIN)
+    /// Maximum number of open messages of a partition at this time.
+    pub(crate) fn open_max(&self, source: Source, ledger: &Ledger) -> usize {
+        open_limits::open_max(source, self.ordering, self.partitions.unwrap_or(1), ledger)
     }
 
     /// Whether a redrive leaves the message in the dead-letter topic. Without a limit, regular redrives would forever deliver a
@@ -479,15 +591,14 @@ impl Reading {
         (message.redrives > self.max_redrives || is_foreign)
             && redrive.is_some_and(|redrive| !redrive.is_forced)
     }
+}
 
-    fn group_of(&self, source: Source, message: Option<&Message>) -> Option<Group> {
-        match self.ordering {
-            // Dead letters are no longer delivered in order.
-            _ if source.origin == Origin::DeadLetters => None,
-            DeliveryOrder::None => None,
-            DeliveryOrder::Partition => Some(Group::Partition(source.partition)),
-            DeliveryOrder::Key if Defect::LeaseKeyTwice.is_planted() => None,
-            DeliveryOrder::Key => message?.record.key.clone().map(Group::Key),
+fn may_have_unread(source: Source, ledger: &Ledger) -> bool {
+    match source.origin {
+        Origin::Topic => true,
+        Origin::DeadLetters => {
+            let offsets = ledger.redriven_offsets(source.partition);
+            offsets.is_some_and(|offsets| offsets.next_from(ledger.next(source)).is_some())
         }
     }
 }

@@ -75,20 +75,41 @@ impl Reading {
         self.seen_whole.extend(partitions);
     }
 
-    /// Skips dead letters before `start`, which are past their retention.
-    pub(crate) fn skip_expired_letters(
+    /// Drops the messages that were deleted, by retention or on request. An attempt in progress continues, but is not repeated.
+    pub(crate) fn drop_deleted(
         &mut self,
-        partition: PartitionIndex,
-        start: Offset,
+        origin: Origin,
+        log_starts: &BTreeMap<PartitionIndex, Offset>,
         backlog: &mut Backlog,
         report: &Report,
     ) {
-        let (origin, ledger) = (Origin::DeadLetters, backlog.ledger());
-        let source = Source { origin, partition };
-        let (offsets, next) = (ledger.redriven_offsets(partition), ledger.next(source));
-        if offsets.is_some_and(|offsets| offsets.count_in(next..start) > 0) {
-            self.stop_at(source, start, start, backlog, report);
+        for (&partition, &start) in log_starts {
+            let source = Source { origin, partition };
+            self.log_starts.insert(source, start);
+            let ledger = backlog.ledger();
+            let unread = ledger.next(source)..start;
+            let has_unread = match origin {
+                Origin::Topic => !unread.is_empty(),
+                Origin::DeadLetters => {
+                    let offsets = ledger.redriven_offsets(partition);
+                    offsets.is_some_and(|offsets| offsets.count_in(unread) > 0)
+                }
+            };
+            let progress = ledger.progress(source).into_iter();
+            let open = progress.flat_map(|progress| progress.open.range(..start));
+            let places = open.map(|(&offset, _)| MessagePlace { source, offset });
+            let idle: Vec<_> = places.filter(|place| !backlog.is_busy(*place)).collect();
+            self.drop_messages(&idle, backlog, report);
+            if has_unread {
+                self.stop_at(source, start, start, backlog, report);
+                self.read_on(source, backlog.ledger());
+            }
         }
+    }
+
+    pub(crate) fn is_deleted(&self, place: MessagePlace) -> bool {
+        let start = self.log_starts.get(&place.source);
+        start.is_some_and(|start| place.offset < *start)
     }
 
     /// Ends the redrive if all its messages are finished.
@@ -169,8 +190,8 @@ impl Reading {
                 count
             }
         };
-        if count > 0 && !(self.has_gaps && source.origin == Origin::Topic) {
-            report.note_expired(count);
+        if !(self.has_gaps && source.origin == Origin::Topic) {
+            self.note_expired(count, report);
         }
         let end = offset;
         backlog
@@ -181,6 +202,7 @@ impl Reading {
     /// Stops reading a topic, and discards the state of its open messages.
     pub(super) fn forget_all(&mut self, origin: Origin, backlog: &mut Backlog) {
         self.reader.stop_all(origin);
+        self.log_starts.retain(|source, _| source.origin != origin);
         let sources = backlog.ledger().sources.keys().copied();
         let sources: Vec<_> = sources.filter(|source| source.origin == origin).collect();
         for source in sources {
@@ -189,6 +211,7 @@ impl Reading {
     }
 
     fn forget_from(&mut self, source: Source, offset: Offset, backlog: &mut Backlog) {
+        self.log_starts.remove(&source);
         for place in backlog.forget_from(source, offset) {
             self.refetches.take(place);
         }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use flotilla_client::internal::assign_in;
 use flotilla_client::{
-    ClientError, Consumer, ConsumerConfig, ConsumerRecord, Offset, OffsetSpec, OutOfRange, TopicId,
-    TopicName,
+    ClientError, Consumer, ConsumerConfig, ConsumerRecord, Offset, OffsetSpec, OutOfRange,
+    PartitionIndex, TopicId, TopicName,
 };
 use flotilla_net::memory::budget;
 use tokio::time::{Instant, sleep_until};
@@ -21,6 +21,14 @@ const PREFETCH_BYTES_MAX: usize = 4 << 20;
 const PREFETCH_DIVISOR: usize = 1_024;
 /// After this time without a read, prefetched messages are discarded, so that a subscription that waits needs no memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The messages that are read next.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Demand {
+    Nothing,
+    DeadLetters,
+    All,
+}
 
 pub(crate) struct Reader {
     topic: (TopicName, Consumer),
@@ -69,6 +77,21 @@ impl Reader {
         self.sources.contains_key(&source)
     }
 
+    pub(crate) fn reads_any(&self, origin: Origin) -> bool {
+        let outermost = [
+            self.sources.first_key_value(),
+            self.sources.last_key_value(),
+        ];
+        let mut outermost = outermost.into_iter().flatten();
+        outermost.any(|(source, _)| source.origin == origin)
+    }
+
+    /// All messages of the partition before this offset were returned. It also passes the gaps at the end of the log.
+    pub(crate) fn position(&self, partition: PartitionIndex) -> Option<Offset> {
+        let (topic, consumer) = &self.topic;
+        consumer.position(topic, partition)
+    }
+
     /// The log start offset when the last messages of a source were read.
     pub(crate) fn log_start(&mut self, source: Source) -> Option<Offset> {
         let (topic, consumer) = self.of(source.origin);
@@ -105,9 +128,9 @@ impl Reader {
     /// further. Cancel safe.
     pub(crate) async fn next(
         &mut self,
-        is_wanted: bool,
+        demand: Demand,
     ) -> (Origin, Result<Vec<ConsumerRecord>, ClientError>) {
-        if !is_wanted || self.sources.is_empty() {
+        if demand == Demand::Nothing || self.sources.is_empty() {
             self.suspend_when_idle().await;
             return pending().await;
         }
@@ -116,8 +139,8 @@ impl Reader {
                 self.start(source, next);
             }
         }
-        let reads = |origin| self.sources.keys().any(|source| source.origin == origin);
-        let (reads_topic, reads_letters) = (reads(Origin::Topic), reads(Origin::DeadLetters));
+        let reads_topic = demand == Demand::All && self.reads_any(Origin::Topic);
+        let reads_letters = self.reads_any(Origin::DeadLetters);
         tokio::select! {
             records = self.topic.1.poll(READ_AT_A_TIME), if reads_topic => (Origin::Topic, records),
             records = self.dead_letters.1.poll(READ_AT_A_TIME), if reads_letters => {

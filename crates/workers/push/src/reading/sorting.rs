@@ -1,16 +1,17 @@
-//! Reads the keys of open messages that are delivered in the order of their keys. The ledger does not contain the keys, so a
-//! new owner needs this before it can queue the messages.
+//! Reads the groups of open messages. The ledger has neither keys nor the original partitions of dead letters, so a new owner needs
+//! this before it can queue the messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
-use flotilla_client::{Client, ClientError, Offset, PartitionIndex, TopicName};
+use flotilla_client::{Client, ClientError, DeliveryOrder, Offset, TopicName};
 use flotilla_worker::Tasks;
 use tokio::time::Instant;
 
+use crate::backlog::Group;
 use crate::context::Context;
-use crate::progress::{Ledger, Source};
+use crate::dead_letters::dead_letter;
+use crate::progress::{Ledger, Origin, Source};
 use crate::topic::{LagMeter, fetch_again, is_gone};
 
 /// Maximum number of partitions that are read concurrently.
@@ -33,7 +34,7 @@ pub(super) struct Sorted {
 
 #[derive(Debug)]
 pub(super) enum Found {
-    Key(Option<Bytes>),
+    Group(Option<Group>),
     /// Deleted by retention.
     Gone,
 }
@@ -58,13 +59,20 @@ impl Sorting {
     }
 
     /// Reads as many partitions as possible.
-    pub(super) fn start(&mut self, context: &Context, ledger: &Ledger, lag: &LagMeter) {
+    pub(super) fn start(
+        &mut self,
+        context: &Context,
+        ordering: DeliveryOrder,
+        ledger: &Ledger,
+        lag: &LagMeter,
+    ) {
         let now = Instant::now();
         let Self { sources, tasks } = self;
         let ready = sources.iter().filter_map(|(source, can_start)| {
             let can_start = can_start.filter(|at| *at <= now)?;
             // Partitions without a leader come last, because their reads take long to fail.
-            let is_readable = lag.is_readable(source.partition);
+            let is_readable =
+                source.origin == Origin::DeadLetters || lag.is_readable(source.partition);
             Some((!is_readable, can_start, *source))
         });
         let mut ready: Vec<_> = ready.collect();
@@ -80,36 +88,40 @@ impl Sorting {
                 .collect();
             let (client, topic) = context.read_from(source.origin);
             tasks.spawn(async move {
-                let found = find_keys(&client, &topic, source.partition, open).await;
+                let found = find_groups(&client, &topic, source, ordering, open).await;
                 Sorted { source, found }
             });
         }
     }
 }
 
-async fn find_keys(
+async fn find_groups(
     client: &Client,
     topic: &TopicName,
-    partition: PartitionIndex,
+    source: Source,
+    ordering: DeliveryOrder,
     open: Vec<Offset>,
 ) -> Result<Vec<(Offset, Found)>, ClientError> {
     let mut found = Vec::with_capacity(open.len());
     let mut open = open.into_iter().peekable();
     while let Some(first) = open.peek().copied() {
-        let fetched = fetch_again(client, topic.clone(), partition, first).await?;
+        let fetched = fetch_again(client, topic.clone(), source.partition, first).await?;
         let mut records = fetched.records.iter().peekable();
         let end = fetched.next.max(fetched.log_start).max(first.advance(1));
         while let Some(offset) = open.next_if(|offset| *offset < end) {
             while records.next_if(|record| record.offset < offset).is_some() {}
             let record = records.next_if(|record| record.offset == offset);
-            found.push(match record {
-                None if is_gone(&fetched, offset) => (offset, Found::Gone),
+            let group = match (record, source.origin) {
+                (Some(record), Origin::Topic) => Found::Group(Group::of(record, ordering)),
+                (Some(letter), Origin::DeadLetters) => {
+                    let (record, _) = dead_letter::read(letter.clone());
+                    Found::Group(Group::of(&record, ordering))
+                }
+                (None, _) if is_gone(&fetched, offset) => Found::Gone,
                 // The node does not have the message yet.
-                record => (
-                    offset,
-                    Found::Key(record.and_then(|record| record.key.clone())),
-                ),
-            });
+                (None, _) => Found::Group(None),
+            };
+            found.push((offset, group));
         }
     }
     Ok(found)

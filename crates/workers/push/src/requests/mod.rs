@@ -89,8 +89,8 @@ impl Requests {
         });
         if let Some((number, options)) = redrive
             && self.redrives.is_empty()
-            && ledger.is_redrive_attempted()
-            && !backlog.has_leased_letters()
+            && ledger.is_redrive_attempted(|place| backlog.queue().is_blocked(place))
+            && !backlog.has_exclusive_letters()
         {
             let (topics, options) = (Topics::of(&self.context), options.clone());
             let redriven = Redriven::of(ledger);
