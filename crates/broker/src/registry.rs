@@ -125,6 +125,7 @@ const SERVICES: &[Registration] = services! { |api|
     Interfaces: internal::kafka_groups_calls => api.groups.clone();
     Interfaces: internal::kafka_transactions_calls => api.transactions.clone();
     Interfaces: internal::share_groups_calls => api.share_groups.clone();
+    Interfaces: internal::queue_watch_calls => api.queues.clone();
     Nodes: internal::queue_link_calls => api.queues.clone();
     Nodes: internal::marker_link_calls => Arc::new(ProducerService::new(api.node.clone()));
     Nodes: internal::quota_link_calls => Arc::new(QuotaService::new(api.node.clone()));

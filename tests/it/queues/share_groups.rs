@@ -2,6 +2,7 @@
 
 use flotilla_batch::RecordBatch;
 use flotilla_client::GroupId;
+use flotilla_harness::cluster::flotilla;
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use kafka_protocol::messages::{self as wire, share_acknowledge_request, share_fetch_request};
@@ -14,6 +15,8 @@ use crate::support::topics::{create, name};
 pub(super) const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
+const NOT_COORDINATOR: i16 = 16;
+const INVALID_CONFIG: i16 = 40;
 const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
 const INVALID_REQUEST: i16 = 42;
 const NON_EMPTY_GROUP: i16 = 68;
@@ -22,20 +25,36 @@ const INVALID_RECORD_STATE: i16 = 121;
 const SHARE_SESSION_NOT_FOUND: i16 = 122;
 const INVALID_SHARE_SESSION_EPOCH: i16 = 123;
 
-/// It consumes partition 0 of the topic `jobs`.
+/// One share session of a member. It fetches one partition, by default partition 0 of the topic `jobs`.
 pub(super) struct Member {
     connection: Connection,
     group: &'static str,
+    pub(super) id: &'static str,
+    topic_name: &'static str,
+    pub(super) partition: i32,
+    pub(super) wait_ms: i32,
     topic: wire::share_group_heartbeat_response::TopicPartitions,
-    session_epoch: i32,
+    pub(super) session_epoch: i32,
 }
 
 impl Member {
     /// Returns Kafka's error code if the member is refused.
     pub(super) async fn join(connection: Connection, group: &'static str) -> Result<Self, i16> {
+        Self::join_for(connection, group, "jobs").await
+    }
+
+    pub(super) async fn join_for(
+        connection: Connection,
+        group: &'static str,
+        topic_name: &'static str,
+    ) -> Result<Self, i16> {
         let mut member = Self {
             connection,
             group,
+            id: "member",
+            topic_name,
+            partition: 0,
+            wait_ms: 200,
             topic: Default::default(),
             session_epoch: 0,
         };
@@ -50,21 +69,23 @@ impl Member {
     async fn heartbeat(&mut self, epoch: i32) -> wire::ShareGroupHeartbeatResponse {
         let request = wire::ShareGroupHeartbeatRequest::default()
             .with_group_id(text(self.group).into())
-            .with_member_id(text("member"))
+            .with_member_id(text(self.id))
             .with_member_epoch(epoch)
-            .with_subscribed_topic_names(Some(vec![topic_name("jobs")]));
+            .with_subscribed_topic_names(Some(vec![topic_name(self.topic_name)]));
         self.connection.ask(1, &request).await
     }
 
     pub(super) async fn fetch(&mut self) -> wire::ShareFetchResponse {
         let topic = share_fetch_request::FetchTopic::default()
             .with_topic_id(self.topic.topic_id)
-            .with_partitions(vec![share_fetch_request::FetchPartition::default()]);
+            .with_partitions(vec![
+                share_fetch_request::FetchPartition::default().with_partition_index(self.partition),
+            ]);
         let request = wire::ShareFetchRequest::default()
             .with_group_id(Some(text(self.group).into()))
-            .with_member_id(Some(text("member")))
+            .with_member_id(Some(text(self.id)))
             .with_share_session_epoch(self.session_epoch)
-            .with_max_wait_ms(200)
+            .with_max_wait_ms(self.wait_ms)
             .with_max_bytes(1 << 20)
             .with_max_records(10)
             .with_topics(vec![topic]);
@@ -103,13 +124,14 @@ impl Member {
             .with_last_offset(last)
             .with_acknowledge_types(kinds.to_vec());
         let partition = share_acknowledge_request::AcknowledgePartition::default()
+            .with_partition_index(self.partition)
             .with_acknowledgement_batches(vec![batch]);
         let topic = share_acknowledge_request::AcknowledgeTopic::default()
             .with_topic_id(self.topic.topic_id)
             .with_partitions(vec![partition]);
         let request = wire::ShareAcknowledgeRequest::default()
             .with_group_id(Some(text(self.group).into()))
-            .with_member_id(Some(text("member")))
+            .with_member_id(Some(text(self.id)))
             .with_share_session_epoch(self.session_epoch)
             .with_topics(vec![topic]);
         self.session_epoch += 1;
@@ -119,6 +141,35 @@ impl Member {
             .first()
             .map_or(response.error_code, |topic| topic.partitions[0].error_code)
     }
+}
+
+/// Changes a setting of the group `workers`, and returns the error code.
+async fn configure(tool: &mut Connection, name: &str, value: &str) -> i16 {
+    use wire::incremental_alter_configs_request as configs;
+
+    let setting = configs::AlterableConfig::default()
+        .with_name(text(name))
+        .with_value(Some(text(value)));
+    let group = configs::AlterConfigsResource::default()
+        .with_resource_type(32)
+        .with_resource_name(text("workers"))
+        .with_configs(vec![setting]);
+    let request = wire::IncrementalAlterConfigsRequest::default().with_resources(vec![group]);
+    tool.ask(1, &request).await.responses[0].error_code
+}
+
+async fn setting(tool: &mut Connection, name: &str) -> String {
+    let group = wire::describe_configs_request::DescribeConfigsResource::default()
+        .with_resource_type(32)
+        .with_resource_name(text("workers"))
+        .with_configuration_keys(Some(vec![text(name)]));
+    let request = wire::DescribeConfigsRequest::default().with_resources(vec![group]);
+    let response = tool.ask(4, &request).await;
+    response.results[0].configs[0]
+        .value
+        .as_deref()
+        .unwrap()
+        .to_owned()
 }
 
 async fn join_as_consumer(connection: &mut Connection, group: &str) -> i16 {
@@ -181,6 +232,18 @@ async fn members_share_a_declared_queue_with_other_workers() {
     assert_eq!(member.fetch().await.error_code, SHARE_SESSION_NOT_FOUND);
     worker.expect([("a2", 2), ("b1", 3)]).await;
 
+    phase("on a new connection, a member is asked for its topics, and keeps its membership");
+    let short = wire::ShareGroupHeartbeatRequest::default()
+        .with_group_id(text("workers").into())
+        .with_member_id(text(member.id))
+        .with_member_epoch(1)
+        .with_subscribed_topic_names(None);
+    assert_eq!(
+        member.connection.ask(1, &short).await.error_code,
+        NOT_COORDINATOR
+    );
+    assert_eq!(member.heartbeat(1).await.error_code, 0);
+
     phase("a group has members of one kind");
     let connection = &mut connect(2).await;
     assert_eq!(
@@ -206,7 +269,6 @@ async fn members_share_a_declared_queue_with_other_workers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tools_administer_a_group_whose_first_member_has_created_its_queue() {
     use wire::alter_share_group_offsets_request as alter;
-    use wire::incremental_alter_configs_request as configs;
 
     let cluster = start(1).await;
     let client = cluster.client().await;
@@ -214,17 +276,6 @@ async fn tools_administer_a_group_whose_first_member_has_created_its_queue() {
     create(&client, &name("jobs"), 1, 1).await;
     publish_jobs(&client, &["a1", "b1", "c1"]).await;
     let tool = &mut connect().await;
-    let configure = async |tool: &mut Connection, name: &str, value: &str| {
-        let setting = configs::AlterableConfig::default()
-            .with_name(text(name))
-            .with_value(Some(text(value)));
-        let group = configs::AlterConfigsResource::default()
-            .with_resource_type(32)
-            .with_resource_name(text("workers"))
-            .with_configs(vec![setting]);
-        let request = wire::IncrementalAlterConfigsRequest::default().with_resources(vec![group]);
-        tool.ask(1, &request).await.responses[0].error_code
-    };
     assert_eq!(
         configure(tool, "share.auto.offset.reset", "earliest").await,
         0
@@ -298,4 +349,75 @@ async fn tools_administer_a_group_whose_first_member_has_created_its_queue() {
         tool.ask(2, &deleting).await.results[0].error_code,
         GROUP_ID_NOT_FOUND
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tools_show_and_keep_the_configuration_of_a_declared_queue() {
+    const LOCKS: &str = "share.partition.max.record.locks";
+    const RENEW: i8 = 4;
+
+    let cluster = start(1).await;
+    let client = cluster.client().await;
+    let connect = async || Connection::open(&cluster.nodes()[0].kafka_address()).await;
+    create(&client, &name("jobs"), 1, 1).await;
+    publish_jobs(&client, &["a1", "b1"]).await;
+    let config = [
+        ("share_group", "workers"),
+        ("attempt_timeout_ms", "300000"),
+        ("max_in_flight", "7"),
+    ];
+    Worker::of_new_queue(&client, "work", &config).await;
+    let tool = &mut connect().await;
+    assert_eq!(
+        setting(tool, "share.record.lock.duration.ms").await,
+        "300000"
+    );
+    assert_eq!(setting(tool, "share.delivery.count.limit").await, "10");
+    assert_eq!(setting(tool, LOCKS).await, "7");
+
+    phase("without its offsets or its group, the queue starts anew");
+    let topic =
+        wire::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic::default()
+            .with_topic_name(topic_name("jobs"));
+    let request = wire::DeleteShareGroupOffsetsRequest::default()
+        .with_group_id(text("workers").into())
+        .with_topics(vec![topic]);
+    assert_eq!(tool.ask(0, &request).await.responses[0].error_code, 0);
+    let request =
+        wire::DeleteGroupsRequest::default().with_groups_names(vec![text("workers").into()]);
+    assert_eq!(tool.ask(2, &request).await.results[0].error_code, 0);
+    assert_eq!(setting(tool, LOCKS).await, "7");
+    publish_jobs(&client, &["c1", "d1"]).await;
+
+    phase("a group with its name is a finding");
+    Member::join(connect().await, "work").await.unwrap();
+    let doctor = flotilla(
+        &["--bootstrap", &cluster.bootstrap_argument(), "doctor"],
+        "",
+    )
+    .await;
+    assert!(
+        doctor.stdout.contains("share_group=work"),
+        "{}",
+        doctor.stdout
+    );
+
+    phase("settings take effect, or are refused");
+    assert_eq!(
+        configure(tool, "errors.deadletterqueue.topic.name", "failed").await,
+        INVALID_CONFIG
+    );
+    assert_eq!(
+        configure(tool, "share.renew.acknowledge.enable", "false").await,
+        0
+    );
+    let mut member = Member::join(connect().await, "workers").await.unwrap();
+    member.expect(&[(2, 1), (3, 1)]).await;
+    assert_eq!(
+        member.acknowledge(2, 2, &[RENEW]).await,
+        INVALID_RECORD_STATE
+    );
+    assert_eq!(member.acknowledge(2, 2, &[ACCEPT]).await, 0);
+    assert_eq!(configure(tool, LOCKS, "100").await, 0);
+    assert_eq!(setting(tool, LOCKS).await, "100");
 }

@@ -29,4 +29,5 @@ mod socket;
 
 pub use config::{KafkaConfig, KafkaListener};
 pub use server::KafkaServer;
+pub use session::share_drain::ShareDrain;
 pub use socket::Stream;

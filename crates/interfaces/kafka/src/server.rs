@@ -17,6 +17,7 @@ use crate::connection;
 use crate::meters::Meters;
 use crate::session::Session;
 use crate::session::member_ids::MemberIds;
+use crate::session::share_drain::ShareDrain;
 use crate::socket::Stream;
 
 /// The port for Kafka's clients.
@@ -26,6 +27,7 @@ pub struct KafkaServer {
     callers: Callers,
     local: Arc<dyn LocalBroker>,
     member_ids: Arc<MemberIds>,
+    share_drain: ShareDrain,
 }
 
 impl KafkaServer {
@@ -35,6 +37,16 @@ impl KafkaServer {
             callers,
             local,
             member_ids: Arc::new(MemberIds::new()),
+            share_drain: ShareDrain::default(),
+        }
+    }
+
+    /// Lets `share_drain` wait for the share consumers of this port.
+    #[must_use]
+    pub fn with_share_drain(self, share_drain: ShareDrain) -> Self {
+        Self {
+            share_drain,
+            ..self
         }
     }
 
@@ -97,6 +109,7 @@ impl KafkaServer {
             address,
             certificate,
         );
+        session.shares.drain = self.share_drain.clone();
         session.is_plain = stream.plain().is_some();
         async move { connection::serve(stream, Arc::new(session), &stop).await }
     }

@@ -1,15 +1,19 @@
 //! Finds the queues for the topics of a member, and creates those that are missing.
 
+use std::collections::BTreeMap;
+
 use flotilla_protocol::internal::v1::{self as internal, Refusal};
 use flotilla_protocol::{ApiError, dead_letter_topic, progress_topic, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{MetadataState, Work, WorkId};
+use flotilla_state::metadata::{MetadataState, Topic, Work, WorkId};
 use flotilla_types::{ErrorCode, GroupId, TopicName, WorkName};
 
 use super::service::{ShareGroupService, queue_for, queue_message};
 use crate::api::owners::{authorize_repetition, owner_message};
 use crate::api::share_settings;
-use crate::api::stored_work::{implicit_queue_name, is_implicit_queue};
+use crate::api::stored_work::{
+    implicit_queue_name, is_implicit_queue, is_queue, queues_of, topic_of,
+};
 use crate::api::subscriptions::{create_subscription, work_id};
 use crate::api::work::number_work;
 use crate::core::audit::Change;
@@ -51,6 +55,7 @@ impl LocalCall for internal::OpenShareQueuesRequest {
         node.require_queues().await?;
         let mut response = internal::ShareQueues {
             heartbeat_interval_ms: share_settings::heartbeat_interval_ms(&node.state(), &group),
+            refuses_renewals: share_settings::refuses_renewals(&node.state(), &group),
             ..internal::ShareQueues::default()
         };
         // As in Kafka, a name that no topic can have is not an error.
@@ -59,14 +64,14 @@ impl LocalCall for internal::OpenShareQueuesRequest {
             .iter()
             .filter_map(|name| TopicName::parse(name).ok());
         let topics: Vec<_> = topics.collect();
-        let may_consume = |topic: &TopicName| {
+        let may_consume = |topic: &str| {
             node.may(
                 origin.caller(),
                 AccessAction::Consume,
-                Resource::Topic(topic.as_str()),
+                Resource::Topic(topic),
             )
         };
-        if !topics.iter().all(may_consume) {
+        if !topics.iter().all(|topic| may_consume(topic.as_str())) {
             response.set_refusal(Refusal::TopicDenied);
             return Ok(response);
         }
@@ -81,11 +86,38 @@ impl LocalCall for internal::OpenShareQueuesRequest {
             let state = node.state();
             if let Some((id, work)) = queue_for(&state, group.as_str(), topic.as_str()) {
                 replace_refused_owner(node, &state, id, work, &origin).await;
-                response.queues.push(queue_message(&state, id, work));
+                let leaders = state
+                    .topic_named(topic)
+                    .map(|topic| other_leaders(node, topic));
+                response.queues.push(internal::ShareQueue {
+                    other_leaders: leaders.unwrap_or_default(),
+                    ..queue_message(&state, id, work)
+                });
             }
+        }
+        let state = node.state();
+        if self.lists_watchable && state.format_level() >= share_settings::LATER_LEVEL {
+            let queues =
+                queues_of(&state, group.as_str()).filter(|(_, work)| may_consume(topic_of(work)));
+            response.watchable = queues.map(|(id, _)| id.name.to_string()).collect();
         }
         Ok(response)
     }
+}
+
+/// The partitions that other nodes lead, as far as the replicas of this node know.
+fn other_leaders(node: &Node, topic: &Topic) -> BTreeMap<u32, internal::ShareLeader> {
+    let leaders = (0..)
+        .zip(&topic.partitions)
+        .filter_map(|(index, partition)| {
+            let leadership = node.raft.partition(partition.raft_group)?.leadership();
+            let leader = internal::ShareLeader {
+                node: leadership.leader.filter(|leader| *leader != node.id)?.get(),
+                epoch: leadership.epoch.get(),
+            };
+            Some((index, leader))
+        });
+    leaders.collect()
 }
 
 /// Returns the name of the queue if this call has created it.
@@ -119,15 +151,30 @@ pub(super) async fn require_queue(
     let request = v1::CreateSubscriptionRequest {
         name: free_name(node, &state, group, topic, origin)?.to_string(),
         topic: topic.to_string(),
-        config: share_settings::queue_config(&state, group),
+        config: share_settings::queue_config(&state, group, topic.as_str()),
         start: share_settings::start(&state, group, node.now()),
     };
     match Box::pin(create_subscription(node, request, origin)).await {
-        Ok(name) => Ok(Some(name)),
+        Ok(name) => {
+            if names_queue(&state, group, topic) {
+                tracing::warn!(%group, %topic, subscription = %name, "the id of a share group is the name of a queue, but the group has got a second queue: `flotilla doctor` shows how to use the first");
+            }
+            Ok(Some(name))
+        }
         // Another member was faster.
         Err(_) if exists() => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+fn names_queue(state: &MetadataState, group: &GroupId, topic: &TopicName) -> bool {
+    WorkName::parse(group.as_str()).is_ok_and(|name| {
+        let id = work_id(name);
+        state
+            .work()
+            .get(&id)
+            .is_some_and(|work| is_queue(work) && topic_of(work) == topic.as_str())
+    })
 }
 
 /// A dead-letter topic outlasts its queue, and is used again only by a caller that has the rights to it.

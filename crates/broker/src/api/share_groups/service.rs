@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use flotilla_batch::TimestampType;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_state::metadata::{MetadataState, Work, WorkId};
 use flotilla_types::TopicName;
@@ -60,5 +61,8 @@ pub(super) fn queue_message(
         lease_ms: lease_ms
             .and_then(|text| text.parse().ok())
             .unwrap_or_default(),
+        has_append_time: topic
+            .is_some_and(|topic| topic.config.timestamp_type == TimestampType::LogAppend),
+        ..internal::ShareQueue::default()
     }
 }

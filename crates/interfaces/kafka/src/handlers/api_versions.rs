@@ -3,9 +3,10 @@
 use super::{Call, Handled, Outcome};
 use crate::codec::apis::APIS;
 use crate::codec::errors::KafkaError;
+use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 
-/// The first version with features.
+/// The first version with features, and with the name of the client's software.
 const FEATURES_SINCE: i16 = 3;
 /// Kafka's features with their levels. Clients choose the protocol for transactions by the last one. The first one is the
 /// level of Kafka 4.0, which brought that protocol.
@@ -17,7 +18,13 @@ pub(super) const FEATURES: [(&str, i16); 3] = [
 /// Clients use the features with the highest epoch. It must be raised whenever [`FEATURES`] changes.
 const FEATURES_EPOCH: i64 = 2;
 
-pub(super) async fn handle(call: &Call, response: &mut Writer) -> Handled {
+pub(super) async fn handle(call: &Call, request: &mut Reader, response: &mut Writer) -> Handled {
+    // A client that names no software gets its response too.
+    if call.version >= FEATURES_SINCE
+        && let Ok(software) = request.string()
+    {
+        call.session.shares.note_software(&software);
+    }
     write(response, KafkaError::NONE);
     if call.version >= 1 {
         response.throttle_time();

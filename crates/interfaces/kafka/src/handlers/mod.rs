@@ -196,7 +196,7 @@ impl Call {
         let mut writer = self.start_response();
         let (request, response) = (&mut request, &mut writer);
         let handled = match self.facts.api {
-            Api::ApiVersions => api_versions::handle(&self, response).await,
+            Api::ApiVersions => api_versions::handle(&self, request, response).await,
             Api::SaslHandshake => sasl::handshake(&self, request, response),
             Api::SaslAuthenticate => sasl::authenticate(&self, request, response).await,
             _ => self.handle_for_caller(request, response).await,

@@ -7,6 +7,7 @@ pub(crate) mod produce_order;
 pub(crate) mod recoveries;
 pub(crate) mod sasl;
 pub(crate) mod share;
+pub(crate) mod share_drain;
 pub(crate) mod throttle;
 pub(crate) mod topic_ids;
 mod transaction;

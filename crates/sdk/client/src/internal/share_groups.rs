@@ -5,16 +5,17 @@ use std::time::Duration;
 
 pub use flotilla_protocol::internal::v1::{
     DeleteShareQueuesRequest, DescribeShareGroupRequest, ListShareGroupsRequest,
-    MoveShareQueueRequest, NoteShareMemberRequest, OpenShareQueuesRequest, ShareGroup, ShareMember,
-    ShareQueue, ShareQueues,
+    MoveShareQueueRequest, NoteShareMemberRequest, OpenShareQueuesRequest, QueueMemberState,
+    ShareGroup, ShareLeader, ShareMember, ShareQueue, ShareQueues, WatchQueueRequest,
+    WatchQueueResponse,
 };
 pub use flotilla_protocol::limits::{
     QUEUE_LEASES_MAX, QUEUE_RECEIVE_BYTES_MAX, QUEUE_RECEIVE_MESSAGES_MAX, SUBSCRIPTION_TOPICS_MAX,
 };
 pub use flotilla_protocol::v1::settlement::Action;
 pub use flotilla_protocol::v1::{
-    DescribeQueueRequest, LeasedMessage, ReceiveRequest, SettleRequest, Settlement,
-    SettlementOutcome,
+    DescribeQueueRequest, LeasedMessage, ReceiveRequest, ReceiveResponse, SettleRequest,
+    Settlement, SettlementOutcome,
 };
 use flotilla_protocol::{Rpc, WireMessage};
 

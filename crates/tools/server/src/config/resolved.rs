@@ -110,6 +110,7 @@ pub(crate) struct RuntimeConfig {
 pub(crate) struct StopConfig {
     pub(crate) drain_limit: Duration,
     pub(crate) handover_limit: Duration,
+    pub(crate) share_drain_limit: Duration,
 }
 
 /// Limits of each gRPC port.
@@ -431,6 +432,7 @@ impl StopConfig {
         Self {
             drain_limit: duration(checked, &settings::NODE_DRAIN_LIMIT_MS),
             handover_limit: duration(checked, &settings::NODE_HANDOVER_LIMIT_MS),
+            share_drain_limit: duration(checked, &settings::KAFKA_SHARE_DRAIN_LIMIT_MS),
         }
     }
 }

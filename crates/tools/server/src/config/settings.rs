@@ -458,6 +458,9 @@ settings! {
         "Whether a new and empty cluster refuses writes, and follows the archive of another one until it is promoted. It has no \
          effect afterwards.";
 
+    KAFKA_SHARE_DRAIN_LIMIT_MS: Number = Number::milliseconds(0, HOUR_MS), "kafka.share_drain_limit_ms",
+        default Some(&"15000"),
+        "Time limit for share consumers to acknowledge their records when the node stops. Other records are delivered again.";
     KAFKA_CREATE_QUEUES: Switch = Switch, "kafka.create_queues", default Some(&"on"),
         "Whether the first member of a share group creates its queue. Otherwise a queue must name the group in share_group.";
     KAFKA_CREATE_TOPICS: Switch = Switch, "kafka.create_topics", default Some(&"on"),

@@ -44,7 +44,7 @@ use flotilla_broker::Broker;
 use flotilla_cdc::{CaptureConfig, Scratch};
 use flotilla_http::HttpServer;
 use flotilla_ingress::Callers;
-use flotilla_kafka::{KafkaConfig, KafkaListener, KafkaServer};
+use flotilla_kafka::{KafkaConfig, KafkaListener, KafkaServer, ShareDrain};
 use flotilla_monitor::Monitor;
 use flotilla_net::{Keyring, PortKind, essential};
 use flotilla_otlp::{Exporter, Tracer};
@@ -130,7 +130,7 @@ pub(crate) async fn run(
         serving.clone(),
     )));
     let kafka = |config| KafkaServer::new(config, callers.clone(), node.broker().local_interface());
-    open_kafka_ports(config, ports.kafka, kafka, keyring, &tasks, &serving)?;
+    let share_drain = open_kafka_ports(config, ports.kafka, kafka, keyring, &tasks, &serving)?;
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());
     let announcing = announce_ready(node.broker(), stop_signals.audience());
@@ -142,12 +142,14 @@ pub(crate) async fn run(
         reason = node.failure() => return Err(NodeError::Failed { reason }),
     }
     status.stopping();
+    node.broker().announce_stop();
     let stop_serving = || {
         callers.close();
         serving.cancel();
     };
     tokio::select! {
         () = async {
+            share_drain.run(config.stop.share_drain_limit).await;
             node.hand_over().await;
             stop_serving();
             // Deliveries save their progress through the broker.
@@ -247,13 +249,14 @@ fn open_kafka_ports(
     keyring: Option<&Arc<Keyring>>,
     tasks: &TaskTracker,
     stop: &CancellationToken,
-) -> Result<(), NodeError> {
+) -> Result<ShareDrain, NodeError> {
+    let share_drain = ShareDrain::default();
     for (listener, port) in ports {
         let config = KafkaConfig {
             listener,
             ..config.kafka.config.clone()
         };
-        let server = server_for(config);
+        let server = server_for(config).with_share_drain(share_drain.clone());
         let security = security(keyring, PortKind::Text);
         tasks.spawn(essential(server.serve(
             port.listen()?,
@@ -261,7 +264,7 @@ fn open_kafka_ports(
             stop.clone(),
         )));
     }
-    Ok(())
+    Ok(share_drain)
 }
 
 fn start_internal_clients(
@@ -311,6 +314,9 @@ async fn run_internal_clients(
         callers::connect(broker.local_routes(), &stop),
     );
     if let Some((for_interfaces, client)) = for_interfaces.zip(for_workers) {
+        for client in [&for_interfaces, &client] {
+            flotilla_client::internal::follow_partition_counts(client, broker.partition_counts());
+        }
         callers.open(for_interfaces);
         // Workers decide what to deliver and to delete by what they read.
         let client = client.with_confirmed_reads();

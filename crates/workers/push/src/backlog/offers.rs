@@ -1,24 +1,33 @@
 //! The due messages of a queue that wait for a worker.
 //!
-//! They are kept by the partition in which they were published, because Kafka's consumers ask for single partitions. Partitions
-//! take turns, and within each the lowest offset comes first. So a retry never waits behind newer messages.
+//! They are kept by the partition in which they were published, because Kafka's consumers ask for single partitions. The one
+//! that has waited longest comes first, and within it the lowest offset. So a retry never waits behind newer messages.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::ops::Bound;
 
 use flotilla_types::{Offset, PartitionIndex};
 
 use crate::progress::MessagePlace;
 
+/// A partition is overdue when it has waited this many times as long as it would if all took turns.
+const OVERDUE_ROUNDS: u64 = 2;
+
 #[derive(Debug, Default)]
 pub(crate) struct Offers {
     all: HashMap<MessagePlace, Offer>,
-    /// No set is empty.
-    ready: BTreeMap<PartitionIndex, BTreeSet<(Offset, MessagePlace)>>,
+    ready: BTreeMap<PartitionIndex, ReadyPartition>,
     /// Offers that wait until an event is saved, with its number. The oldest first.
     held: VecDeque<(u64, MessagePlace)>,
-    /// The partition that had the latest turn.
-    last: Option<PartitionIndex>,
+    /// How often any partition was served.
+    turns: u64,
+}
+
+#[derive(Debug)]
+struct ReadyPartition {
+    /// Never empty.
+    messages: BTreeSet<(Offset, MessagePlace)>,
+    /// The turn in which it was last served, or got its first message.
+    waits_since: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -37,11 +46,6 @@ impl Offers {
 
     pub(crate) fn has_ready(&self) -> bool {
         !self.ready.is_empty()
-    }
-
-    /// The lowest partition that has a message.
-    pub(crate) fn first_partition(&self) -> Option<PartitionIndex> {
-        self.ready.keys().next().copied()
     }
 
     /// Whether one of these partitions has a message. If there are none, all count.
@@ -72,25 +76,36 @@ impl Offers {
         }
     }
 
-    /// The partition whose turn it is, among the `wanted` ones. If there are none, all are wanted.
+    /// The partition that has waited longest, among the `wanted` ones. If there are none, all are wanted.
     pub(crate) fn next_partition(
-        &mut self,
+        &self,
         wanted: &BTreeSet<PartitionIndex>,
     ) -> Option<PartitionIndex> {
-        let after = self.last.map_or(Bound::Unbounded, Bound::Excluded);
-        let in_turn = self
+        let (partition, _) = self
             .ready
-            .range((after, Bound::Unbounded))
-            .chain(&self.ready);
-        let mut partitions = in_turn.map(|(partition, _)| *partition);
-        let partition =
-            partitions.find(|partition| wanted.is_empty() || wanted.contains(partition))?;
-        self.last = Some(partition);
-        Some(partition)
+            .iter()
+            .filter(|(partition, _)| wanted.is_empty() || wanted.contains(*partition))
+            .min_by_key(|(_, ready)| ready.waits_since)?;
+        Some(*partition)
+    }
+
+    /// The partition has had its turn.
+    pub(crate) fn note_served(&mut self, partition: PartitionIndex) {
+        self.turns += 1;
+        if let Some(ready) = self.ready.get_mut(&partition) {
+            ready.waits_since = self.turns;
+        }
+    }
+
+    pub(crate) fn is_overdue(&self, partition: PartitionIndex) -> bool {
+        let turns_max = OVERDUE_ROUNDS * self.ready.len() as u64;
+        self.ready
+            .get(&partition)
+            .is_some_and(|ready| self.turns - ready.waits_since >= turns_max)
     }
 
     pub(crate) fn first_of(&self, partition: PartitionIndex) -> Option<MessagePlace> {
-        let (_, place) = self.ready.get(&partition)?.first()?;
+        let (_, place) = self.ready.get(&partition)?.messages.first()?;
         Some(*place)
     }
 
@@ -99,8 +114,8 @@ impl Offers {
             return;
         };
         if let Some(ready) = self.ready.get_mut(&offer.partition) {
-            ready.remove(&(offer.offset, place));
-            if ready.is_empty() {
+            ready.messages.remove(&(offer.offset, place));
+            if ready.messages.is_empty() {
                 self.ready.remove(&offer.partition);
             }
         }
@@ -112,8 +127,11 @@ impl Offers {
     }
 
     fn make_ready(&mut self, place: MessagePlace, offer: Offer) {
-        let ready = self.ready.entry(offer.partition).or_default();
-        ready.insert((offer.offset, place));
+        let ready = self.ready.entry(offer.partition).or_insert(ReadyPartition {
+            messages: BTreeSet::new(),
+            waits_since: self.turns,
+        });
+        ready.messages.insert((offer.offset, place));
     }
 }
 
@@ -151,6 +169,7 @@ mod tests {
         let partition = offers.next_partition(&wanted)?;
         let place = offers.first_of(partition)?;
         offers.remove(place);
+        offers.note_served(partition);
         Some(place)
     }
 
@@ -163,6 +182,30 @@ mod tests {
         assert_eq!(take(offers, &[2]), None);
         let taken = [(); 4].map(|()| take(offers, &[]));
         assert_eq!(taken, [Some(retry), Some(other), Some(newer), None]);
+    }
+
+    #[test]
+    fn calls_for_different_partitions_do_not_disturb_each_others_turns() {
+        let offers = &mut Offers::default();
+        for number in 0..40 {
+            offer(offers, number % 4, number.into(), None);
+        }
+        let calls = [[0, 2], [1, 3], [1, 3], [0, 2], [0, 2], [1, 3]];
+        let served = calls.map(|wanted| take(offers, &wanted).unwrap().source.partition.get());
+        assert_eq!(served, [0, 1, 3, 2, 0, 1]);
+    }
+
+    #[test]
+    fn a_partition_that_is_passed_over_becomes_overdue() {
+        let offers = &mut Offers::default();
+        for number in 0..20 {
+            offer(offers, number % 2, number.into(), None);
+        }
+        let overdue = [0, 0, 0, 0, 1].map(|wanted| {
+            take(offers, &[wanted]);
+            offers.is_overdue(PartitionIndex::new(1))
+        });
+        assert_eq!(overdue, [false, false, false, true, false]);
     }
 
     #[test]

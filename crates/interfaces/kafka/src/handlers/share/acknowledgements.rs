@@ -7,15 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::internal::share_groups::{
-    self, Action, QUEUE_LEASES_MAX, SettleRequest, Settlement, SettlementOutcome,
+    self, Action, QUEUE_LEASES_MAX, SettleRequest, Settlement, SettlementOutcome, ShareLeader,
 };
-use flotilla_client::{Client, ClientError, ErrorCode};
+use flotilla_client::{Client, ClientError, ErrorCode, NodeId};
 use tokio::time::Instant;
 
 use super::sessions::SessionHead;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::handlers::cluster::{Broker, NO_NODE, number, write_broker};
 use crate::handlers::response_error::{ResponseError, write_error};
 use crate::handlers::{Call, Handled};
 use crate::session::share::{PartitionKey, RecordPosition, ShareSession};
@@ -66,9 +67,9 @@ pub(super) async fn handle(
     if call.version >= 2 {
         response.i32(lease_ms as i32);
     }
-    write_partitions(response, partitions, |response, partition| {
+    write_partitions(response, partitions, &[], |response, partition| {
         write_error(response, errors.get(&partition));
-        write_no_leader(response);
+        write_leader(response, None);
     });
     Ok(())
 }
@@ -99,6 +100,7 @@ pub(super) fn read(request: &mut Reader) -> Read<Acknowledgements> {
 pub(super) fn write_partitions(
     response: &mut Writer,
     partitions: Vec<PartitionKey>,
+    leaders: &[Broker],
     mut fields: impl FnMut(&mut Writer, PartitionKey),
 ) {
     let topics: Vec<_> = partitions.chunk_by(|one, next| one.0 == next.0).collect();
@@ -111,15 +113,18 @@ pub(super) fn write_partitions(
         });
         response.end();
     });
-    // The addresses of other leaders.
-    response.empty_array();
+    response.array(leaders, |response, broker| {
+        write_broker(response, broker);
+        response.nullable_string(broker.rack.as_deref());
+        response.end();
+    });
     response.end();
 }
 
-/// Every node serves every partition, so none names another leader.
-pub(super) fn write_no_leader(response: &mut Writer) {
-    response.i32(-1);
-    response.i32(-1);
+/// Writes the node at which the client should fetch a partition from now on.
+pub(super) fn write_leader(response: &mut Writer, leader: Option<&ShareLeader>) {
+    response.i32(leader.map_or(NO_NODE, |leader| number(NodeId::new(leader.node))));
+    response.i32(leader.map_or(-1, |leader| leader.epoch as i32));
     response.end();
 }
 
@@ -137,6 +142,15 @@ pub(super) async fn settle(
             errors.insert(
                 partition,
                 ResponseError::new(KafkaError::INVALID_REQUEST, message),
+            );
+            continue;
+        }
+        let mut kinds = ranges.iter().flat_map(|range| &range.kinds);
+        if session.refuses_renewals && kinds.any(|kind| action_of(*kind) == Some(Action::Renew)) {
+            let message = "the group allows no renewals: set share.renew.acknowledge.enable=true";
+            errors.insert(
+                partition,
+                ResponseError::new(KafkaError::INVALID_RECORD_STATE, message),
             );
             continue;
         }
@@ -160,6 +174,12 @@ pub(super) async fn settle(
         for actions in actions.chunks(QUEUE_LEASES_MAX) {
             settle_in(client, session, &queue, actions, &mut errors).await;
         }
+    }
+    // A client need not repeat an acknowledgement that has failed.
+    if let Some(batch) = &mut session.batch {
+        batch
+            .awaited
+            .retain(|(partition, _)| !errors.contains_key(partition));
     }
     errors
 }
@@ -196,6 +216,10 @@ async fn settle_in(
     for ((position, action), outcome) in actions.iter().zip(response.outcomes()) {
         if outcome != SettlementOutcome::Settled {
             errors.entry(position.0).or_insert_with(not_held);
+        } else if let Some(batch) = &mut session.batch
+            && batch.awaited.contains(position)
+        {
+            batch.has_progress |= matches!(action, Action::Accept | Action::Reject);
         }
         if *action != Action::Renew {
             session.held.remove(position);

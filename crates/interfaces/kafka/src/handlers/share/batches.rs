@@ -1,7 +1,7 @@
 //! Packs leased messages into record batches. A consumer gets exactly the records that it holds.
 
 use bytes::Bytes;
-use flotilla_batch::{BatchBuilder, BatchError, Compression, Header};
+use flotilla_batch::{BatchBuilder, BatchError, Compression, Header, TimestampType};
 use flotilla_client::Timestamp;
 use flotilla_client::internal::share_groups::LeasedMessage;
 
@@ -22,9 +22,18 @@ pub(super) struct AcquiredRange {
 
 impl Acquired {
     /// The messages must have ascending offsets. Each run of consecutive ones becomes a batch.
-    pub(super) fn pack(messages: &mut [LeasedMessage]) -> Result<Self, BatchError> {
+    pub(super) fn pack(
+        messages: &mut [LeasedMessage],
+        timestamps: TimestampType,
+    ) -> Result<Self, BatchError> {
         let mut acquired = Self::default();
-        for run in messages.chunk_by_mut(|one, next| one.offset + 1 == next.offset) {
+        // A batch has one append time for all its records.
+        let has_append_time = timestamps == TimestampType::LogAppend;
+        let follows = |one: &LeasedMessage, next: &LeasedMessage| {
+            one.offset + 1 == next.offset
+                && (!has_append_time || one.timestamp_ms == next.timestamp_ms)
+        };
+        for run in messages.chunk_by_mut(follows) {
             let ranges = run
                 .chunk_by(|one, next| one.attempt == next.attempt)
                 .map(|range| AcquiredRange {
@@ -33,12 +42,17 @@ impl Acquired {
                     attempt: range[0].attempt,
                 });
             acquired.ranges.extend(ranges);
-            acquired.add_run(run)?;
+            let append_time = has_append_time.then(|| Timestamp::from_millis(run[0].timestamp_ms));
+            acquired.add_run(run, append_time)?;
         }
         Ok(acquired)
     }
 
-    fn add_run(&mut self, run: &mut [LeasedMessage]) -> Result<(), BatchError> {
+    fn add_run(
+        &mut self,
+        run: &mut [LeasedMessage],
+        append_time: Option<Timestamp>,
+    ) -> Result<(), BatchError> {
         let mut base_offset = run[0].offset;
         let mut builder = BatchBuilder::new(Compression::None);
         for message in run {
@@ -55,17 +69,26 @@ impl Acquired {
             if push(&mut builder).is_err() {
                 // Records of different batches can exceed the limits of one.
                 let full = std::mem::replace(&mut builder, BatchBuilder::new(Compression::None));
-                self.add_batch(full, base_offset)?;
+                self.add_batch(full, base_offset, append_time)?;
                 base_offset = message.offset;
                 push(&mut builder)?;
             }
         }
-        self.add_batch(builder, base_offset)
+        self.add_batch(builder, base_offset, append_time)
     }
 
     /// The checksum of a batch does not cover its first field, which is the base offset.
-    fn add_batch(&mut self, builder: BatchBuilder, base_offset: u64) -> Result<(), BatchError> {
-        let batch = builder.build(None)?.into_bytes();
+    fn add_batch(
+        &mut self,
+        builder: BatchBuilder,
+        base_offset: u64,
+        append_time: Option<Timestamp>,
+    ) -> Result<(), BatchError> {
+        let mut batch = builder.build(None)?;
+        if let Some(time) = append_time {
+            batch = batch.with_append_time(time);
+        }
+        let batch = batch.into_bytes();
         self.batches
             .push(Bytes::copy_from_slice(&base_offset.to_be_bytes()));
         self.batches.push(batch.slice(size_of::<u64>()..));
@@ -86,6 +109,7 @@ mod tests {
         #[test]
         fn batches_and_ranges_have_exactly_the_messages(
             leased in prop::collection::btree_map(0..20_u64, (1..3_u32, prop_oneof![0..9_i64, Just(i64::MIN), Just(i64::MAX)]), 0..15),
+            timestamps in prop_oneof![Just(TimestampType::Create), Just(TimestampType::LogAppend)],
         ) {
             let messages = leased.iter().map(|(&offset, &(attempt, timestamp_ms))| LeasedMessage {
                 offset,
@@ -93,10 +117,11 @@ mod tests {
                 timestamp_ms,
                 ..LeasedMessage::default()
             });
-            let acquired = Acquired::pack(&mut Vec::from_iter(messages)).unwrap();
+            let acquired = Acquired::pack(&mut Vec::from_iter(messages), timestamps).unwrap();
             let mut bytes = Bytes::from(acquired.batches.concat());
             let mut read = BTreeMap::new();
             while let Some(batch) = RecordBatch::parse_first(&mut bytes).unwrap() {
+                prop_assert_eq!(batch.append_time().is_some(), timestamps == TimestampType::LogAppend);
                 for record in batch.records().unwrap() {
                     let offset = record.offset.get();
                     let range = acquired.ranges.iter().find(|range| (range.first..=range.last).contains(&offset));

@@ -101,7 +101,7 @@ async fn beat(
     };
     let mut memberships = call.session.shares.memberships.lock();
     if memberships.len() >= KAFKA_SHARE_MEMBERS_MAX {
-        // They join again.
+        // They repeat their topics.
         memberships.clear();
     }
     memberships.insert(key.clone(), membership);
@@ -133,6 +133,11 @@ fn membership(
             assignment: None,
         }),
         (None, Some(known)) if epoch == known.epoch => Ok(known),
+        // The member has a new connection. After this error it repeats its topics, and keeps its pending acknowledgements.
+        (None, None) if epoch > JOINS => Err(ResponseError::new(
+            KafkaError::NOT_COORDINATOR,
+            "this connection does not know the member: send a heartbeat with its topics",
+        )),
         (None, _) => Err(ResponseError::new(
             KafkaError::UNKNOWN_MEMBER_ID,
             "this membership has ended: join again",
@@ -193,6 +198,7 @@ async fn open_queues(
         group_id: key.group.clone(),
         topics: topics.to_vec(),
         creates: call.session.config.creates_queues,
+        lists_watchable: false,
     };
     let opened = share_groups::call(client, &request)
         .await

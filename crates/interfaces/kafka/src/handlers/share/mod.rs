@@ -5,13 +5,17 @@ mod batches;
 mod describe;
 mod fetch;
 mod heartbeat;
+mod leasing;
 mod offsets;
+mod queues;
 mod sessions;
+mod topic_choice;
 
 use flotilla_client::Client;
 
 pub(super) use self::describe::{PROTOCOL, list_groups};
 pub(super) use self::offsets::delete_queues;
+use self::sessions::Blame;
 use super::{Call, Handled};
 use crate::codec::apis::Api;
 use crate::codec::reader::{ReadError, Reader};
@@ -41,8 +45,13 @@ pub(crate) async fn on_closed(session: &Session) {
     let Some(share_session) = session.shares.session.lock().await.take() else {
         return;
     };
+    let blame = if session.shares.drain.begun.is_cancelled() {
+        Blame::Nobody
+    } else {
+        Blame::Records
+    };
     match session.client().await {
-        Ok(client) => Box::pin(sessions::release(&client, share_session)).await,
+        Ok(client) => Box::pin(sessions::release(&client, share_session, blame)).await,
         Err(error) => {
             tracing::debug!(%error, "the records of a share consumer stay leased until their leases expire")
         }
