@@ -5,16 +5,17 @@
 
 use crate::key_table::Key;
 use crate::{
-    ClientAuthentication, DeliveryOptions, EndpointOptions, SubscriptionConfig,
+    ClientAuthentication, DeliveryMode, DeliveryOptions, EndpointOptions, SubscriptionConfig,
     SubscriptionConfigError, SubscriptionSecret,
 };
 
 const ENDPOINT: &str = "endpoint";
+const IN_FLIGHT: &str = "max_in_flight";
 const OFF: &str = "off";
 /// The endpoint in the [`SubscriptionConfig`] of a queue. Clients of earlier releases cannot list a subscription without one.
 const QUEUE_ENDPOINT: &str = "http://queue.invalid/";
 /// The keys that have an effect in a queue.
-const QUEUE_KEYS: [&str; 14] = [
+const QUEUE_KEYS: [&str; 16] = [
     "attempt_timeout_ms",
     "backoff_max_ms",
     "backoff_min_ms",
@@ -22,12 +23,14 @@ const QUEUE_KEYS: [&str; 14] = [
     DeliveryOptions::MODE_KEY,
     "filter",
     "max_attempts",
+    IN_FLIGHT,
     "max_per_second",
     "max_redrives",
     "ordering",
     "paused",
     "retry_delays_ms",
     "retry_policy",
+    DeliveryOptions::SAVE_EXPIRING_UNUSED_KEY,
     DeliveryOptions::SHARE_GROUP_KEY,
 ];
 
@@ -76,6 +79,7 @@ impl SubscriptionSettings {
     /// All keys, sorted.
     pub fn keys() -> Vec<&'static str> {
         let mut keys: Vec<_> = later_keys().chain(SubscriptionConfig::KEYS).collect();
+        keys.retain(|key| *key != DeliveryOptions::STORED_IN_FLIGHT_KEY);
         keys.sort_unstable();
         keys
     }
@@ -98,6 +102,18 @@ impl SubscriptionSettings {
         Self::default().changed(entries, [])
     }
 
+    /// Reads what a cluster stores: the entries of [`config`](Self::config), and the
+    /// [changed later ones](Self::changed_later_entries).
+    pub fn parse_stored<'a>(
+        entries: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<Self, SubscriptionSettingsError> {
+        let mut entries: Vec<_> = entries.into_iter().collect();
+        if entries.contains(&(DeliveryOptions::MODE_KEY, DeliveryMode::Pull.as_str())) {
+            entries.retain(|(key, _)| *key != IN_FLIGHT);
+        }
+        Self::parse(entries)
+    }
+
     /// Resets some keys to their defaults and sets others. The result is a valid configuration.
     pub fn changed<'a>(
         &self,
@@ -118,14 +134,27 @@ impl SubscriptionSettings {
         for (key, value) in later_set {
             settings.set(key, value)?;
         }
+        // The limit is kept when the delivery changes.
+        let mut in_flight = settings.take_in_flight();
+        if reset.contains(&IN_FLIGHT) {
+            in_flight = None;
+        }
+        if let Some((_, value)) = set.iter().rfind(|(key, _)| *key == IN_FLIGHT) {
+            in_flight = Some((*value).to_owned());
+        }
+        set.retain(|(key, _)| *key != IN_FLIGHT);
         if settings.delivery.is_queue() {
             QUEUE_ENDPOINT.clone_into(&mut settings.config.endpoint);
             set.retain(|entry| *entry != (ENDPOINT, OFF));
             reset.retain(|key| *key != ENDPOINT);
         } else if self.delivery.is_queue() {
             settings.config.endpoint.clear();
+            settings.delivery.saves_expiring_unused = true;
         }
         settings.config = settings.config.changed(set, reset)?;
+        if let Some(value) = in_flight {
+            settings.set(IN_FLIGHT, &value)?;
+        }
         settings.check_queue_keys()?;
         settings.check_needed_keys()?;
         settings.check_logins()?;
@@ -134,6 +163,9 @@ impl SubscriptionSettings {
 
     /// Sets one key from its text.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), SubscriptionSettingsError> {
+        if key == IN_FLIGHT && self.delivery.is_queue() {
+            return self.set(DeliveryOptions::STORED_IN_FLIGHT_KEY, value);
+        }
         if let Some(row) = EndpointOptions::TABLE.iter().find(|row| row.name == key) {
             return Ok(set_row(row, &mut self.endpoint, value)?);
         }
@@ -149,7 +181,7 @@ impl SubscriptionSettings {
 
     /// Every key with its value as `set` reads it, sorted.
     pub fn entries(&self) -> Vec<(&'static str, String)> {
-        let mut entries = sorted(self.config.entries(), self.later_entries());
+        let mut entries = self.merged(self.config.entries(), self.later_entries());
         for entry in entries
             .iter_mut()
             .filter(|entry| self.is_queue_endpoint(entry))
@@ -171,7 +203,7 @@ impl SubscriptionSettings {
     /// The keys whose values are not the default, with their values. [`parse`](Self::parse) returns the same
     /// configuration for them.
     pub fn changed_entries(&self) -> Vec<(&'static str, String)> {
-        let mut entries = sorted(self.config.changed_entries(), self.changed_later_entries());
+        let mut entries = self.merged(self.config.changed_entries(), self.changed_later_entries());
         entries.retain(|entry| !self.is_queue_endpoint(entry));
         entries
     }
@@ -202,6 +234,36 @@ impl SubscriptionSettings {
         endpoint.chain(delivery).collect()
     }
 
+    /// Sorted, and with the one `max_in_flight` that applies.
+    fn merged(
+        &self,
+        first: impl IntoIterator<Item = (&'static str, String)>,
+        later: Vec<(&'static str, String)>,
+    ) -> Vec<(&'static str, String)> {
+        let unused = if self.delivery.is_queue() {
+            IN_FLIGHT
+        } else {
+            DeliveryOptions::STORED_IN_FLIGHT_KEY
+        };
+        let used = first
+            .into_iter()
+            .chain(later)
+            .filter(|(key, _)| *key != unused);
+        let mut entries: Vec<_> = used.map(|(key, value)| (public_key(key), value)).collect();
+        entries.sort_unstable();
+        entries
+    }
+
+    /// Resets `max_in_flight`, and returns its value unless that was the default.
+    fn take_in_flight(&mut self) -> Option<String> {
+        let default = SubscriptionConfig::default().max_in_flight;
+        let of_endpoint = std::mem::replace(&mut self.config.max_in_flight, default);
+        match self.delivery.max_in_flight.take() {
+            Some(of_queue) => Some(of_queue.to_string()),
+            None => (of_endpoint != default).then(|| of_endpoint.to_string()),
+        }
+    }
+
     fn is_queue_endpoint(&self, (key, value): &(&str, String)) -> bool {
         self.delivery.is_queue() && *key == ENDPOINT && value == QUEUE_ENDPOINT
     }
@@ -214,9 +276,19 @@ impl SubscriptionSettings {
                 None => Ok(()),
             };
         }
-        if self.delivery.share_group.is_some() {
+        let of_queues = [
+            (
+                DeliveryOptions::SHARE_GROUP_KEY,
+                self.delivery.share_group.is_some(),
+            ),
+            (
+                DeliveryOptions::SAVE_EXPIRING_UNUSED_KEY,
+                !self.delivery.saves_expiring_unused,
+            ),
+        ];
+        if let Some((key, _)) = of_queues.into_iter().find(|(_, is_set)| *is_set) {
             return Err(SubscriptionSettingsError::Incomplete {
-                key: DeliveryOptions::SHARE_GROUP_KEY,
+                key,
                 needed: "delivery=pull",
             });
         }
@@ -268,7 +340,7 @@ fn later_keys() -> impl Iterator<Item = &'static str> {
 }
 
 fn set_row<C>(row: &Key<C>, options: &mut C, value: &str) -> Result<(), SubscriptionConfigError> {
-    let (key, expected) = (row.name, row.expected);
+    let (key, expected) = (public_key(row.name), row.expected);
     (row.set)(options, value).ok_or_else(|| match row.is_secret {
         true => SubscriptionConfigError::Secret { key, expected },
         false => SubscriptionConfigError::Value {
@@ -279,13 +351,13 @@ fn set_row<C>(row: &Key<C>, options: &mut C, value: &str) -> Result<(), Subscrip
     })
 }
 
-fn sorted(
-    first: impl IntoIterator<Item = (&'static str, String)>,
-    mut entries: Vec<(&'static str, String)>,
-) -> Vec<(&'static str, String)> {
-    entries.extend(first);
-    entries.sort_unstable();
-    entries
+/// The name by which users know a stored key.
+fn public_key(stored: &'static str) -> &'static str {
+    if stored == DeliveryOptions::STORED_IN_FLIGHT_KEY {
+        IN_FLIGHT
+    } else {
+        stored
+    }
 }
 
 #[cfg(test)]
@@ -323,6 +395,41 @@ mod tests {
             Err(SubscriptionConfigError::NoEndpoint.into())
         );
         assert!(push.changed([("share_group", "workers")], []).is_err());
+    }
+
+    #[test]
+    fn only_an_explicit_max_in_flight_limits_a_queue() {
+        let unlimited = SubscriptionSettings::parse([("delivery", "pull")]).unwrap();
+        for (value, limit) in [("off", None), ("64", Some(64)), ("16384", Some(16_384))] {
+            let queue = unlimited.changed([(IN_FLIGHT, value)], []).unwrap();
+            assert_eq!(queue.delivery.max_in_flight, limit);
+            assert!(
+                queue
+                    .effective_entries()
+                    .contains(&(IN_FLIGHT, value.to_owned()))
+            );
+            assert_eq!(queue.changed([], [IN_FLIGHT]).unwrap(), unlimited);
+
+            let mut stored = queue.changed_later_entries();
+            stored.extend(queue.config.entries());
+            assert!(stored.contains(&(IN_FLIGHT, "64".to_owned())));
+            let stored = stored.iter().map(|(key, value)| (*key, value.as_str()));
+            assert_eq!(SubscriptionSettings::parse_stored(stored).unwrap(), queue);
+        }
+        let refused = unlimited.changed([(IN_FLIGHT, "0")], []).unwrap_err();
+        assert!(
+            refused.to_string().contains("of max_in_flight"),
+            "{refused}"
+        );
+    }
+
+    #[test]
+    fn max_in_flight_is_kept_when_the_delivery_changes() {
+        let push = parse(&[(IN_FLIGHT, "5")]).unwrap();
+        let queue = push.changed([("delivery", "pull")], []).unwrap();
+        assert_eq!(queue.delivery.max_in_flight, Some(5));
+        let endpoint = [(ENDPOINT, push.config.endpoint.as_str())];
+        assert_eq!(queue.changed(endpoint, ["delivery"]).unwrap(), push);
     }
 
     fn parse(given: &[(&str, &str)]) -> Result<SubscriptionSettings, SubscriptionSettingsError> {

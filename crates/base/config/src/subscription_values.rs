@@ -77,6 +77,12 @@ pub(crate) const IN_FLIGHT_COUNT: Syntax<u32> = Syntax::new(
     u32::to_string,
 );
 
+pub(crate) const LEASE_COUNT_OR_OFF: Syntax<Option<u32>> = Syntax::new(
+    "a number from 1 to 16384, or off",
+    |text| optional(text, |text| number(text, 16_384)),
+    print_optional,
+);
+
 pub(crate) const ORDERING: Syntax<DeliveryOrder> =
     Syntax::new("none, key or partition", DeliveryOrder::parse, |order| {
         order.as_str().to_owned()

@@ -118,7 +118,7 @@ fn subscription_needs(
         .map(|(key, value)| (key.as_str(), value.as_str()));
     let entries = entries.filter(|(key, _)| ![TOPIC, START].contains(key));
     // A subscription that cannot be read is not delivered either.
-    let mut config = SubscriptionSettings::parse(entries).unwrap_or_default();
+    let mut config = SubscriptionSettings::parse_stored(entries).unwrap_or_default();
     for (_, secret) in config.secrets_mut() {
         needs.extend(match secret {
             SubscriptionSecret::File(path) => Some(file(node, path)),

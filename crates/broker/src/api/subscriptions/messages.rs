@@ -56,9 +56,10 @@ pub(crate) fn read_work(work: &Work) -> Result<(Source, SubscriptionSettings), A
     let start_offsets = read_offsets(text(START)).ok_or_else(|| unreadable("start"))?;
     let entries = work.config.iter();
     let entries = entries.filter(|(key, _)| ![TOPIC, START].contains(&key.as_str()));
-    let config =
-        SubscriptionSettings::parse(entries.map(|(key, value)| (key.as_str(), value.as_str())))
-            .map_err(|_| unreadable("configuration"))?;
+    let config = SubscriptionSettings::parse_stored(
+        entries.map(|(key, value)| (key.as_str(), value.as_str())),
+    )
+    .map_err(|_| unreadable("configuration"))?;
     let source = Source {
         topic,
         start_offsets,
@@ -90,6 +91,12 @@ pub(super) fn subscription(
             .collect(),
         later_config: later.map(|(key, value)| (key.to_owned(), value)).collect(),
         has_unique_ids: state.format_level() >= PUSH_OPTIONS_LEVEL,
+        partitions_added_at_ms: state
+            .topic_named(&source.topic)
+            .into_iter()
+            .flat_map(|topic| &topic.partitions_added_at)
+            .map(|at| at.as_millis())
+            .collect(),
         version: work.version,
         creator: node.owner_of(work).to_string(),
         owner: Some(owner_message(node, state, id, work, sealed)),

@@ -27,6 +27,8 @@ pub(crate) const PUSH_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(2);
 const QUEUES_LEVEL: FormatLevel = FormatLevel::new(3);
 /// From this format level on, a subscription can decode its records.
 const DECODING_LEVEL: FormatLevel = FormatLevel::new(3);
+/// From this format level on, a queue can have `max_in_flight` and `save_expiring_unused`.
+const QUEUE_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(4);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -161,6 +163,20 @@ impl Node {
         if subscription_key(command, |key| key == DeliveryOptions::DECODE_KEY).is_some() {
             let required = self
                 .require_level(DECODING_LEVEL, "decode of subscriptions")
+                .await;
+            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+        }
+        if subscription_key(command, |key| {
+            key == DeliveryOptions::STORED_IN_FLIGHT_KEY
+                || key == DeliveryOptions::SAVE_EXPIRING_UNUSED_KEY
+        })
+        .is_some()
+        {
+            let required = self
+                .require_level(
+                    QUEUE_OPTIONS_LEVEL,
+                    "max_in_flight and save_expiring_unused of queues",
+                )
                 .await;
             required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
         }

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_client::admin::SubscriptionSpec;
-use flotilla_client::{DeliveryOptions, SubscriptionSettings, TopicName, WorkName};
+use flotilla_client::{DeliveryMode, DeliveryOptions, SubscriptionSettings, TopicName, WorkName};
 use flotilla_config::subscription_spelling::exact_value;
 use flotilla_config::units::whole_number;
 
@@ -82,6 +82,11 @@ fn read_one(
 fn read_config(section: Section, diagnostics: &mut Diagnostics) -> BTreeMap<&'static str, String> {
     let keys = SubscriptionSettings::keys();
     let short = |key: &'static str| key.strip_suffix(MILLIS).unwrap_or(key);
+    // A queue takes more values. The whole configuration is checked afterwards.
+    let mut settings = SubscriptionSettings::default();
+    if section.has(DeliveryOptions::MODE_KEY) {
+        settings.delivery.mode = DeliveryMode::Pull;
+    }
     let mut config = BTreeMap::new();
     for (key, node) in section.into_entries() {
         let is_named = |known: &&'static str| *known == key.name || short(known) == key.name;
@@ -92,7 +97,7 @@ fn read_config(section: Section, diagnostics: &mut Diagnostics) -> BTreeMap<&'st
             add_unknown(&key, known, diagnostics);
             continue;
         };
-        let Some(value) = read_value(known, &key, &node, diagnostics) else {
+        let Some(value) = read_value(known, &key, &node, &mut settings, diagnostics) else {
             continue;
         };
         if config.insert(known, value).is_some() {
@@ -108,6 +113,7 @@ fn read_value(
     known: &'static str,
     key: &Key,
     node: &Node,
+    settings: &mut SubscriptionSettings,
     diagnostics: &mut Diagnostics,
 ) -> Option<String> {
     let join = |scalar: fn(&Node) -> Option<String>| match &node.value {
@@ -123,7 +129,7 @@ fn read_value(
         diagnostics.add(key.position, message);
         return None;
     };
-    let is_valid = key.name == known && SubscriptionSettings::default().set(known, &typed).is_ok();
+    let is_valid = key.name == known && settings.set(known, &typed).is_ok();
     let value = if is_valid || SubscriptionSettings::is_secret(known) {
         // It can be a word that resembles a number.
         Ok(typed)
@@ -143,7 +149,7 @@ fn read_value(
             return None;
         }
     };
-    match SubscriptionSettings::default().set(known, &value) {
+    match settings.set(known, &value) {
         Ok(()) => Some(value),
         Err(error) => {
             diagnostics.add(node.position, error);
