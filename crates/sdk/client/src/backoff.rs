@@ -40,7 +40,7 @@ impl Backoff {
         pause < left
     }
 
-    fn next_pause(&mut self) -> Duration {
+    pub(crate) fn next_pause(&mut self) -> Duration {
         self.grow().mul_f64(rand::random_range(0.5..=1.0))
     }
 

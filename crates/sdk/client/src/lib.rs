@@ -122,8 +122,9 @@ pub use producer::{
 };
 pub use publish::{Publication, Published};
 pub use queues::{
-    LeasedMessage, Queue, QueueDescription, QueueLease, QueueWorker, ReceiveOptions, Received,
-    Settlement, SettlementOutcome,
+    HandlerError, LeasedMessage, Queue, QueueDescription, QueueJob, QueueLease, QueueWorker,
+    ReceiveOptions, Received, RetryPage, RetryPosition, Settlement, SettlementOutcome,
+    WaitingRetry, WorkerOptions,
 };
 pub use scheduled::{
     CanceledMessages, DiscardedMessages, FailedMessage, FailedPage, RedrivenMessages,

@@ -31,6 +31,8 @@ pub struct LeasedMessage {
     pub id: String,
     /// From 1.
     pub attempt: u32,
+    /// The message may have crashed a worker, and this is its last attempt. Run it while no other message is leased.
+    pub is_alone: bool,
     pub record: ConsumerRecord,
 }
 
@@ -56,6 +58,10 @@ impl LeasedMessage {
         Settlement::release(&self.receipt)
     }
 
+    pub fn defer(&self) -> Settlement {
+        Settlement::defer(&self.receipt)
+    }
+
     pub fn reject(&self) -> Settlement {
         Settlement::reject(&self.receipt)
     }
@@ -64,7 +70,7 @@ impl LeasedMessage {
         Settlement::renew(&self.receipt)
     }
 
-    fn read(message: v1::LeasedMessage) -> Result<Self, ClientError> {
+    pub(super) fn read(message: v1::LeasedMessage) -> Result<Self, ClientError> {
         let record = ConsumerRecord {
             topic: TopicName::parse(&message.topic).map_err(ApiError::from)?,
             partition: PartitionIndex::new(message.partition),
@@ -78,6 +84,7 @@ impl LeasedMessage {
             receipt: message.receipt,
             id: message.id,
             attempt: message.attempt,
+            is_alone: message.alone,
             record,
         })
     }

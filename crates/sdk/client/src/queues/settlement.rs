@@ -21,7 +21,8 @@ pub enum SettlementOutcome {
     Settled,
     /// For an acceptance or a rejection: the message was finished before, by an earlier call or after this lease had ended.
     AlreadyFinished,
-    /// The lease has ended: it has expired, was settled before, or was lost with a node. Nothing has changed.
+    /// The lease has ended, and nothing has changed. An expired lease can still be accepted or renewed, until the message is
+    /// leased again or becomes a dead letter.
     Stale,
     /// This queue has not issued the receipt.
     Invalid,
@@ -40,6 +41,11 @@ impl Settlement {
         Self::new(receipt, Action::Release)
     }
 
+    /// The lease ends without using an attempt. The message comes again at once, or [`after`](Self::after) a delay.
+    pub fn defer(receipt: &str) -> Self {
+        Self::new(receipt, Action::Defer)
+    }
+
     /// The message becomes a dead letter at once.
     pub fn reject(receipt: &str) -> Self {
         Self::new(receipt, Action::Reject)
@@ -50,7 +56,7 @@ impl Settlement {
         Self::new(receipt, Action::Renew)
     }
 
-    /// Replaces the backoff of a release, with up to 7 days.
+    /// The delay of a deferral, or of a release in place of the backoff. Up to 7 days.
     pub fn after(mut self, delay: Duration) -> Self {
         self.delay = Some(delay);
         self
@@ -74,7 +80,19 @@ impl Settlement {
                 .delay
                 .map(|delay| delay.as_millis().try_into().unwrap_or(u32::MAX)),
             reason: self.reason.clone(),
+            ..v1::Settlement::default()
         }
+    }
+
+    pub(super) fn is_deferral(&self) -> bool {
+        self.action == Action::Defer
+    }
+
+    /// The nearest substitute for a deferral. It uses an attempt.
+    pub(super) fn into_release(self) -> Self {
+        Self::release(&self.receipt)
+            .after(self.delay.unwrap_or_default())
+            .because("deferred")
     }
 
     fn new(receipt: &str, action: Action) -> Self {
@@ -108,7 +126,7 @@ impl SettlementOutcome {
         match self {
             Self::Settled | Self::AlreadyFinished => None,
             Self::Stale => Some(
-                "the lease has ended: it has expired, was settled before, or was lost with a node or a rewind. For long \
+                "the lease has ended: it has expired, was settled before, or was ended by a rewind. For long \
                  work, renew the lease or raise attempt_timeout_ms",
             ),
             Self::Invalid => Some(
