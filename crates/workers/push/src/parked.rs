@@ -1,13 +1,33 @@
-//! The state of a subscription that is parked, because it has stopped nodes.
+//! When a subscription is parked because it has stopped nodes, and its state then.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_client::admin::{SubscriptionPhase, SubscriptionState};
-use flotilla_client::{JobOwnership, NodeId};
+use flotilla_client::{Decoding, JobOwnership, NodeId};
+use flotilla_protocol::v1::SubscriptionState;
+use flotilla_protocol::v1::subscription_state::Phase;
 use flotilla_worker::Clock;
 
+use crate::context::OwnedSubscription;
+
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Nearly all stops of nodes have other causes, and a parked queue fails the calls of all its workers.
+const QUEUE_EXTRA_STOPS: u32 = 3;
+
+/// A queue without a filter or a schema only copies bytes, as a fetch does.
+pub(crate) fn may_stop_nodes(subscription: &OwnedSubscription) -> bool {
+    let delivery = &subscription.details.delivery;
+    !delivery.is_queue()
+        || delivery.decode != Decoding::None
+        || subscription.work.config.filter.is_some()
+}
+
+pub(crate) fn extra_stops(subscription: &OwnedSubscription) -> u32 {
+    if subscription.details.delivery.is_queue() {
+        QUEUE_EXTRA_STOPS
+    } else {
+        0
+    }
+}
 
 /// Reports until it is dropped. Neither the progress nor a message is read, so the lag is not known.
 pub(crate) async fn report(ownership: &JobOwnership, node: NodeId, clock: &Clock, reason: &str) {
@@ -16,27 +36,14 @@ pub(crate) async fn report(ownership: &JobOwnership, node: NodeId, clock: &Clock
     );
     loop {
         let state = SubscriptionState {
-            node,
-            phase: SubscriptionPhase::Failing,
+            node: node.get(),
+            phase: Phase::Failing.into(),
             detail: detail.clone(),
-            reported_at: clock(),
-            lag_messages: 0,
-            lag: Duration::ZERO,
-            caught_up_in: None,
-            waiting_for_retry: 0,
-            in_flight: 0,
-            window: 0,
-            delivered: 0,
-            refused: 0,
-            dead_lettered: 0,
-            last_attempts: Vec::new(),
-            redrive: None,
-            held_dead_letters: 0,
-            answers: Vec::new(),
-            saved_before: BTreeMap::new(),
-            redriven: Vec::new(),
+            reported_at_ms: clock().as_millis(),
+            lag_incomplete: true,
+            ..SubscriptionState::default()
         };
-        ownership.report(state.to_report());
+        ownership.report(state.to_bytes());
         tokio::time::sleep(REPORT_INTERVAL).await;
     }
 }

@@ -1,5 +1,6 @@
 //! The subscriptions of a cluster, each delivered by one of its nodes.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,7 +85,7 @@ async fn supervise(client: Client, config: PushConfig, stop: CancellationToken) 
 
 async fn watch_subscriptions(
     client: &Client,
-    configured: &watch::Sender<Arc<std::collections::BTreeMap<JobName, OwnedSubscription>>>,
+    configured: &watch::Sender<Arc<BTreeMap<JobName, OwnedSubscription>>>,
 ) {
     let mut version = 0;
     loop {
@@ -139,12 +140,14 @@ impl Push {
                 .begin_unique_ids(&self.client, &subscription.topic)
                 .await?;
         }
-        let handed = progress.take_leases();
+        if !owned.details.delivery.is_queue() {
+            progress.replace_leases(BTreeMap::new());
+        }
         let leases = owned.details.delivery.is_queue().then(|| {
             let calls = self.config.queues.open(name.clone());
             let ownership = Arc::clone(&assignment.ownership);
             let queue = (&name, subscription.created_at);
-            Leases::take_over(self.config.node, ownership, calls, queue, handed)
+            Leases::take_over(self.config.node, ownership, calls, queue, progress.ledger())
         });
         let client = match owner_rights(&owned.owner).principal.clone() {
             Some(owner) => self.client.on_behalf_of(owner),
@@ -208,7 +211,11 @@ impl Work for Push {
     type Config = OwnedSubscription;
 
     fn progress_topic(subscription: &OwnedSubscription) -> Option<flotilla_client::TopicName> {
-        Some(progress_topic(&subscription.work.name))
+        crate::parked::may_stop_nodes(subscription).then(|| progress_topic(&subscription.work.name))
+    }
+
+    fn extra_stops(subscription: &OwnedSubscription) -> u32 {
+        crate::parked::extra_stops(subscription)
     }
 
     async fn show_parked(&self, assignment: Assignment<OwnedSubscription>, reason: String) {

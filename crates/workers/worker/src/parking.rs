@@ -52,8 +52,9 @@ pub(crate) async fn run_guarded<W: Work>(
     let (marks, stop) = (Marks { client, topic }, assignment.stop.clone());
     let starting = async {
         let stops = marks.stops().await;
-        if stops >= PARKING_STOPS_MAX {
-            park(&*work, assignment.clone(), stops).await;
+        let stops_max = PARKING_STOPS_MAX + W::extra_stops(&assignment.config.borrow());
+        if stops >= stops_max {
+            park(&*work, assignment.clone(), stops, stops_max).await;
         }
         stops
     };
@@ -78,8 +79,8 @@ pub(crate) async fn run_guarded<W: Work>(
 }
 
 /// Returns when the configuration changes, or when it is time for another attempt.
-async fn park<W: Work>(work: &W, assignment: Assignment<W::Config>, stops: u32) {
-    let factor = 10_u32.saturating_pow(stops - PARKING_STOPS_MAX);
+async fn park<W: Work>(work: &W, assignment: Assignment<W::Config>, stops: u32, stops_max: u32) {
+    let factor = 10_u32.saturating_pow(stops - stops_max);
     let duration = Duration::from_millis(PARKING_FIRST_MS).saturating_mul(factor);
     let duration = duration.min(PARKING_MAX);
     let reason = format!(

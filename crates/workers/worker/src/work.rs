@@ -24,6 +24,11 @@ pub trait Work: Send + Sync + 'static {
         None
     }
 
+    /// How many more nodes than usual may stop before the job is parked.
+    fn extra_stops(_config: &Self::Config) -> u32 {
+        0
+    }
+
     /// Reports that the job is parked, and does what its deletion needs, until it is dropped. It must not start the work.
     fn show_parked(
         &self,
