@@ -7,6 +7,7 @@ use flotilla_client::{PartitionIndex, TopicName, WorkName};
 
 use super::options::ConfigOptions;
 use super::queues::{ReceiveArgs, SettleArgs};
+use super::retries::{RetriesArgs, RetryArgs};
 use crate::access::OwnerArgs;
 use crate::prompt::Confirmation;
 use crate::records::Start;
@@ -57,12 +58,18 @@ pub enum SubscriptionCommand {
     ///
     /// A message comes again unless it is settled before its lease expires. With `--output json`, each message is a line.
     Receive(ReceiveArgs),
-    /// Accept, release, reject or renew leased messages of a queue
+    /// Accept, release, defer, reject or renew leased messages of a queue
     ///
     /// The exit code is 6 if some receipts were refused, and 1 if all were.
     Settle(SettleArgs),
     /// Show which workers hold which messages of a queue
     Leases(NameArgs),
+    /// List the messages of a queue that wait for a backoff or a delay
+    Retries(RetriesArgs),
+    /// Make waiting messages of a queue due now
+    ///
+    /// The exit code is 6 if some of the named messages were not waiting, and 1 if none was.
+    Retry(RetryArgs),
     /// Delete a subscription; its dead-letter topic stays
     ///
     /// That topic counts towards the limit of replicas even if it is empty. `topic delete` removes it.

@@ -1,13 +1,15 @@
 //! `subscription`: create, list, describe, lag, alter, set-owner, pause, resume, rewind, redrive, test, receive, settle,
-//! leases, delete.
+//! leases, retries, retry, delete.
 
 mod arguments;
 mod changes;
 mod create;
 mod options;
 mod queues;
+mod redrive_wait;
 mod render;
 mod requests;
+mod retries;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -73,7 +75,7 @@ pub(crate) async fn run(
             )
             .await?;
             let described = describe(&global.admin().await?, &name).await?;
-            render::lag(&described.work, format, output)
+            render::lag(&described, format, output)
         }
         SubscriptionCommand::Alter(args) => {
             changes::alter(*args, &global.admin().await?, format, output).await
@@ -135,6 +137,12 @@ pub(crate) async fn run(
             let usage = "flotilla subscription leases <NAME>";
             let name = named(args.name, prompt(user, output, usage)).await?;
             queues::leases(name, &global.connect().await?, format, output).await
+        }
+        SubscriptionCommand::Retries(args) => {
+            retries::list(args, &global.connect().await?, format, output).await
+        }
+        SubscriptionCommand::Retry(args) => {
+            return retries::start(args, &global.connect().await?, format, output).await;
         }
         SubscriptionCommand::Delete(args) => {
             let question = format!("Delete subscription {} (y/n)", args.name);
@@ -198,9 +206,17 @@ async fn set_paused(
     altered.map_err(CommandError::cluster(format!(
         "{operation} subscription {name}"
     )))?;
-    if !is_paused && before.is_ok_and(|before| !before.config.is_paused) {
+    if !is_paused
+        && let Ok(before) = before
+        && !before.config.is_paused
+    {
+        let advice = if before.config.has_endpoint() {
+            "pause it first"
+        } else {
+            "use `subscription retry`"
+        };
         output.note(format_args!(
-            "subscription {name} was not paused. To start waiting retries, pause it first"
+            "subscription {name} was not paused. To start waiting retries, {advice}"
         ));
     }
     render::requested(name, done, format, output)

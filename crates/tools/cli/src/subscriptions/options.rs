@@ -35,7 +35,7 @@ pub(super) struct ConfigOptions {
     /// How long the endpoint may take to answer, or how long a lease of a queue lasts [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     attempt_timeout: Option<Duration>,
-    /// Requests that are open at a time [default: 64]
+    /// Requests that are open at a time [default: 64], or messages that the workers of a queue hold [default: no limit]
     #[arg(long, value_name = "N")]
     max_in_flight: Option<u32>,
     /// Attempts per second; replaces the limit after an outage [default: no limit]

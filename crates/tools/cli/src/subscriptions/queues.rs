@@ -36,24 +36,28 @@ pub struct ReceiveArgs {
 
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("settlements").required(true).multiple(true))]
+#[command(group = ArgGroup::new("delayed").multiple(true))]
 pub struct SettleArgs {
     /// Name of the queue
     #[arg(value_parser = WorkName::parse)]
     name: WorkName,
-    /// The message is done; can be repeated, like the next three options
+    /// The message is done; can be repeated, like the next four options
     #[arg(long, value_name = "RECEIPT", group = "settlements")]
     accept: Vec<String>,
     /// The attempt has failed: the message comes again, or becomes a dead letter after its last attempt
-    #[arg(long, value_name = "RECEIPT", group = "settlements")]
+    #[arg(long, value_name = "RECEIPT", groups = ["settlements", "delayed"])]
     release: Vec<String>,
+    /// The message comes again, without using an attempt
+    #[arg(long, value_name = "RECEIPT", groups = ["settlements", "delayed"])]
+    defer: Vec<String>,
     /// The message becomes a dead letter at once
     #[arg(long, value_name = "RECEIPT", group = "settlements")]
     reject: Vec<String>,
     /// The lease starts again
     #[arg(long, value_name = "RECEIPT", group = "settlements")]
     renew: Vec<String>,
-    /// Time until released messages come again [default: the backoff of the queue]
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "release")]
+    /// Time until released or deferred messages come again [default: the backoff of the queue; 0 for --defer]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "delayed")]
     delay: Option<Duration>,
     /// Why messages are released or rejected, for traces and dead letters
     #[arg(long, value_name = "TEXT")]
@@ -136,6 +140,12 @@ pub(super) async fn settle(
             .map(|receipt| Settlement::reject(receipt).because(reason)),
     );
     settlements.extend(args.renew.iter().map(|receipt| Settlement::renew(receipt)));
+    let delay = args.delay.unwrap_or_default();
+    settlements.extend(
+        args.defer
+            .iter()
+            .map(|receipt| Settlement::defer(receipt).after(delay)),
+    );
     let outcomes = client.queue(name.clone()).settle(&settlements).await;
     let outcomes = outcomes.map_err(CommandError::cluster(format!(
         "settle messages of queue {name}"

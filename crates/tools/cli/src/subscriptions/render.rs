@@ -1,9 +1,7 @@
 //! Subscriptions as tables and as JSON.
 
 use flotilla_api_json::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};
-use flotilla_client::admin::{
-    DetailedSubscription, SubscriptionDescription, TestResult, WorkOwner,
-};
+use flotilla_client::admin::{DetailedSubscription, QueueStatus, TestResult, WorkOwner};
 use flotilla_client::{WorkName, dead_letter_topic};
 
 use crate::Output;
@@ -27,14 +25,15 @@ pub(super) fn list(
             ]);
             for detailed in subscriptions {
                 let subscription = &detailed.work;
+                let backlog = detailed.details.backlog;
                 let is_queue = detailed.details.delivery.is_queue();
                 let state = subscription.state.as_ref();
                 table.row([
                     subscription.name.to_string(),
                     subscription.topic.to_string(),
                     subscription_phase(state).to_owned(),
-                    or_dash(state.map(|state| state.lag_messages)),
-                    or_dash(state.map(|state| format!("{:.1}", state.lag.as_secs_f64()))),
+                    or_dash(backlog.lag_messages),
+                    or_dash(backlog.lag.map(|lag| format!("{:.1}", lag.as_secs_f64()))),
                     if is_queue {
                         "(queue)".to_owned()
                     } else {
@@ -73,7 +72,7 @@ pub(super) fn subscription(
         "owner: {}",
         WorkOwner::name_of(&subscription.creator)
     ))?;
-    write_state(subscription, output)?;
+    write_state(detailed, output)?;
     let mut config = Table::new(["KEY", "VALUE"]);
     for (key, value) in detailed.settings().effective_entries() {
         config.row([key.to_owned(), value]);
@@ -82,19 +81,13 @@ pub(super) fn subscription(
     output.line(config)
 }
 
-fn write_state(
-    subscription: &SubscriptionDescription,
-    output: &mut Output,
-) -> Result<(), CommandError> {
-    let name = &subscription.name;
-    let Some(state) = &subscription.state else {
+fn write_state(detailed: &DetailedSubscription, output: &mut Output) -> Result<(), CommandError> {
+    let name = &detailed.work.name;
+    let Some(state) = &detailed.work.state else {
         return Ok(());
     };
     output.line("")?;
-    output.line(lag_table(subscription))?;
-    if !state.detail.is_empty() {
-        output.line(one_line(&state.detail))?;
-    }
+    write_lag(detailed, output)?;
     if let Some((done, total)) = state.redrive {
         output.line(format_args!(
             "a redrive has finished {done} of {total} messages: `subscription redrive {name} --cancel` ends it"
@@ -131,19 +124,12 @@ fn write_state(
 }
 
 pub(super) fn lag(
-    subscription: &SubscriptionDescription,
+    subscription: &DetailedSubscription,
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
-        OutputFormat::Table => {
-            output.line(lag_table(subscription))?;
-            let state = subscription.state.as_ref();
-            match state.filter(|state| !state.detail.is_empty()) {
-                Some(state) => output.line(one_line(&state.detail)),
-                None => Ok(()),
-            }
-        }
+        OutputFormat::Table => write_lag(subscription, output),
         OutputFormat::Json => output.json(&SubscriptionLagBody::from(subscription)),
     }
 }
@@ -206,7 +192,28 @@ pub(super) fn held(messages: u64) -> String {
     )
 }
 
-fn lag_table(subscription: &SubscriptionDescription) -> Table<7> {
+fn write_lag(subscription: &DetailedSubscription, output: &mut Output) -> Result<(), CommandError> {
+    output.line(lag_table(subscription))?;
+    if let Some(queue) = subscription.details.backlog.queue {
+        output.line(format_args!("messages: {}", queue_counts(queue)))?;
+    }
+    match &subscription.work.state {
+        Some(state) if !state.detail.is_empty() => output.line(one_line(&state.detail)),
+        _ => Ok(()),
+    }
+}
+
+fn queue_counts(queue: QueueStatus) -> String {
+    let due = queue
+        .due
+        .map_or_else(|| "an unknown number".to_owned(), |due| due.to_string());
+    format!(
+        "{due} due, {} leased, {} delayed, {} blocked by ordering",
+        queue.leased, queue.delayed, queue.blocked
+    )
+}
+
+fn lag_table(subscription: &DetailedSubscription) -> Table<7> {
     let mut table = Table::new([
         "STATE",
         "NODE",
@@ -216,13 +223,14 @@ fn lag_table(subscription: &SubscriptionDescription) -> Table<7> {
         "WAITING FOR RETRY",
         "DEAD-LETTERED",
     ]);
-    let state = subscription.state.as_ref();
+    let state = subscription.work.state.as_ref();
+    let backlog = subscription.details.backlog;
     let caught_up_in = state.and_then(|state| state.caught_up_in);
     table.row([
         subscription_phase(state).to_owned(),
         or_dash(state.map(|state| state.node)),
-        or_dash(state.map(|state| state.lag_messages)),
-        or_dash(state.map(|state| format!("{:.1}", state.lag.as_secs_f64()))),
+        or_dash(backlog.lag_messages),
+        or_dash(backlog.lag.map(|lag| format!("{:.1}", lag.as_secs_f64()))),
         or_dash(caught_up_in.map(|time| format!("{:.0} s", time.as_secs_f64().ceil()))),
         or_dash(state.map(|state| state.waiting_for_retry)),
         or_dash(state.map(|state| state.dead_lettered)),

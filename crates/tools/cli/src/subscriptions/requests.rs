@@ -12,6 +12,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::arguments::{RedriveArgs, RewindArgs, parse_hours};
+use super::redrive_wait::RedriveWait;
 use super::{POLL_INTERVAL, describe, render};
 use crate::error::CommandError;
 use crate::output::{OutputFormat, one_line};
@@ -164,11 +165,15 @@ impl Requester<'_> {
     /// Waits until the request is handled, and shows its progress. `None` if no outcome is reported.
     async fn wait(&mut self, number: u64) -> Result<Option<RequestOutcome>, CommandError> {
         let (mut listed_at, mut obstacle) = (Instant::now(), None);
+        let mut redrive_wait = RedriveWait::new();
         loop {
             let described = describe(&self.admin, &self.name).await?;
             if let Some(request) = described.work.requests.get(&number) {
                 listed_at = Instant::now();
                 let is_redrive = matches!(request, SubscriptionRequest::Redrive(_));
+                if is_redrive && let Some(note) = redrive_wait.observe(&described) {
+                    self.output.note(note);
+                }
                 match &described.work.state {
                     Some(state) if is_redrive => self.show_redrive(state, &mut obstacle),
                     Some(state) if state.phase == SubscriptionPhase::Failing => {
