@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_client::WorkName;
 use flotilla_client::admin::{
-    DeliveryAttempt, DetailedSubscription, SubscriptionDescription, SubscriptionState, TestResult,
-    WorkOwner,
+    DeliveryAttempt, DetailedSubscription, QueueProblem, SubscriptionState, TestResult, WorkOwner,
 };
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
@@ -34,10 +33,23 @@ pub struct SubscriptionBody {
     detail: String,
     /// Node that delivers the messages. This field and the following ones are null while no node delivers.
     node: Option<u64>,
-    /// Number of messages that are neither delivered nor dead-lettered.
+    /// Number of messages that are neither delivered nor dead-lettered. null if unknown.
     lag_messages: Option<u64>,
     /// Age of the oldest of these messages.
     lag_seconds: Option<f64>,
+    /// False if not all partitions were measured recently. The numbers of messages can then be too low.
+    lag_is_complete: bool,
+    /// Messages of a queue that wait for a worker, or were not read yet. This field and the next four are null for a
+    /// subscription with an endpoint, and while they are unknown.
+    due_messages: Option<u64>,
+    /// Messages of a queue that wait for the time of their next attempt.
+    delayed_messages: Option<u64>,
+    /// Messages of a queue that wait for an earlier message, because of `ordering`.
+    blocked_messages: Option<u64>,
+    /// Messages that the workers of a queue hold.
+    leased_messages: Option<u64>,
+    /// `leases-expire`, `no-workers` or `stalled`, if a queue has a problem. `detail` explains it.
+    problem: Option<&'static str>,
     /// Time until there is no lag at the present speed. null if the lag does not fall.
     caught_up_in_seconds: Option<f64>,
     waiting_for_retry: Option<u64>,
@@ -103,25 +115,13 @@ impl SubscriptionBody {
 }
 
 impl From<&DetailedSubscription> for SubscriptionBody {
-    fn from(subscription: &DetailedSubscription) -> Self {
-        let config = subscription.settings().effective_entries().into_iter();
-        let requests = &subscription.details.requests;
+    fn from(detailed: &DetailedSubscription) -> Self {
+        let subscription = &detailed.work;
+        let config = detailed.settings().effective_entries().into_iter();
+        let requests = &detailed.details.requests;
         let mut open = requests.cancellations.clone();
-        open.extend(subscription.work.requests.keys());
-        Self {
-            config: config.map(|(key, value)| (key.to_owned(), value)).collect(),
-            outcomes: (requests.outcomes.iter())
-                .map(|(request, outcome)| RequestOutcomeBody::new(*request, *outcome))
-                .collect(),
-            open_requests: Some(open.into_iter().collect()),
-            ..Self::from(&subscription.work)
-        }
-    }
-}
-
-impl From<&SubscriptionDescription> for SubscriptionBody {
-    fn from(subscription: &SubscriptionDescription) -> Self {
-        let config = subscription.config.entries().into_iter();
+        open.extend(subscription.requests.keys());
+        let backlog = detailed.details.backlog;
         let state = subscription.state.as_ref();
         let attempts = state.map_or(&[][..], |state| &state.last_attempts);
         let seconds = |time: std::time::Duration| time.as_secs_f64();
@@ -136,8 +136,17 @@ impl From<&SubscriptionDescription> for SubscriptionBody {
             state: subscription_phase(state),
             detail: state.map_or_else(String::new, |state| state.detail.clone()),
             node: state.map(|state| state.node.get()),
-            lag_messages: state.map(|state| state.lag_messages),
-            lag_seconds: state.map(|state| seconds(state.lag)),
+            lag_messages: backlog.lag_messages,
+            lag_seconds: backlog.lag.map(seconds),
+            lag_is_complete: backlog.is_complete,
+            due_messages: backlog.queue.and_then(|queue| queue.due),
+            delayed_messages: backlog.queue.map(|queue| queue.delayed),
+            blocked_messages: backlog.queue.map(|queue| queue.blocked),
+            leased_messages: backlog.queue.map(|queue| queue.leased),
+            problem: backlog
+                .queue
+                .and_then(|queue| queue.problem)
+                .map(QueueProblem::as_str),
             caught_up_in_seconds: state.and_then(|state| state.caught_up_in).map(seconds),
             waiting_for_retry: state.map(|state| state.waiting_for_retry),
             in_flight: state.map(|state| state.in_flight),
@@ -146,8 +155,10 @@ impl From<&SubscriptionDescription> for SubscriptionBody {
             dead_lettered: state.map(|state| state.dead_lettered),
             held_dead_letters: state.map(|state| state.held_dead_letters),
             last_attempts: attempts.iter().map(AttemptBody::from).collect(),
-            outcomes: Vec::new(),
-            open_requests: Some(subscription.requests.keys().copied().collect()),
+            outcomes: (requests.outcomes.iter())
+                .map(|(request, outcome)| RequestOutcomeBody::new(*request, *outcome))
+                .collect(),
+            open_requests: Some(open.into_iter().collect()),
         }
     }
 }
@@ -166,8 +177,8 @@ impl From<&DeliveryAttempt> for AttemptBody {
     }
 }
 
-impl From<&SubscriptionDescription> for SubscriptionLagBody {
-    fn from(subscription: &SubscriptionDescription) -> Self {
+impl From<&DetailedSubscription> for SubscriptionLagBody {
+    fn from(subscription: &DetailedSubscription) -> Self {
         Self(subscription.into())
     }
 }
@@ -175,7 +186,7 @@ impl From<&SubscriptionDescription> for SubscriptionLagBody {
 impl Serialize for SubscriptionLagBody {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self(body) = self;
-        let mut fields = serializer.serialize_struct("SubscriptionLagBody", 13)?;
+        let mut fields = serializer.serialize_struct("SubscriptionLagBody", 19)?;
         fields.serialize_field("subscription", &body.subscription)?;
         fields.serialize_field("state", &body.state)?;
         fields.serialize_field("detail", &body.detail)?;
@@ -189,6 +200,12 @@ impl Serialize for SubscriptionLagBody {
         fields.serialize_field("refused", &body.refused)?;
         fields.serialize_field("dead_lettered", &body.dead_lettered)?;
         fields.serialize_field("held_dead_letters", &body.held_dead_letters)?;
+        fields.serialize_field("lag_is_complete", &body.lag_is_complete)?;
+        fields.serialize_field("due_messages", &body.due_messages)?;
+        fields.serialize_field("delayed_messages", &body.delayed_messages)?;
+        fields.serialize_field("blocked_messages", &body.blocked_messages)?;
+        fields.serialize_field("leased_messages", &body.leased_messages)?;
+        fields.serialize_field("problem", &body.problem)?;
         fields.end()
     }
 }

@@ -1,10 +1,10 @@
 //! Problems of subscriptions, connectors and services.
 
 use flotilla_client::admin::{
-    ClusterSurvey, ConnectorDescription, ConnectorPhase, DeadLetters, SubscriptionDescription,
-    SubscriptionPhase, SubscriptionState,
+    ClusterSurvey, ConnectorDescription, ConnectorPhase, DeadLetters, QueueProblem,
+    SubscriptionBacklog, SubscriptionDescription, SubscriptionPhase,
 };
-use flotilla_client::{ServiceDescription, ServiceHealth, TopicName, dead_letter_topic};
+use flotilla_client::{ServiceDescription, ServiceHealth, TopicName, WorkName, dead_letter_topic};
 
 use crate::command::about;
 use crate::duration::roughly;
@@ -18,9 +18,10 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey) {
     for one in survey.subscriptions.iter().flatten() {
         findings.about("subscription", &one.name, |findings| {
             let owner = survey.subscription_owners.get(&one.name);
-            let waiting = one.state.as_ref().map(waiting_messages);
+            let backlog = survey.backlog_of(&one.name);
+            let waiting = one.state.is_some().then(|| waiting_messages(backlog));
             if !owners::examine(findings, "subscription", &one.name, owner, waiting) {
-                examine_subscription(findings, one);
+                examine_subscription(findings, one, backlog);
             }
         });
     }
@@ -85,7 +86,11 @@ fn examine_dead_letters(findings: &mut Findings, letters: &DeadLetters<'_>) {
     }
 }
 
-fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDescription) {
+fn examine_subscription(
+    findings: &mut Findings,
+    subscription: &SubscriptionDescription,
+    backlog: SubscriptionBacklog,
+) {
     let name = &subscription.name;
     let describe = about("subscription describe", name, "");
     let Some(state) = &subscription.state else {
@@ -100,12 +105,15 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
         );
         return;
     };
-    let waiting = waiting_messages(state);
+    let waiting = waiting_messages(backlog);
     let detail = if state.detail.is_empty() {
         String::new()
     } else {
         format!(" ({})", state.detail)
     };
+    if let Some(problem) = backlog.queue.and_then(|queue| queue.problem) {
+        examine_queue(findings, name, problem, &format!("{detail}; {waiting}"));
+    }
     match state.phase {
         SubscriptionPhase::Failing | SubscriptionPhase::BreakerOpen => {
             let finding = findings.add(
@@ -124,6 +132,8 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
                 finding.remedy("correct the schema or the settings of its dead-letter topic; delivery continues by itself", command);
             } else if state.detail.contains("messages wait for their schema") {
                 finding.remedy("see its owner, and solve the problem that is named; delivery continues by itself", describe);
+            } else if state.detail.starts_with("parked") {
+                finding.remedy("read the logs of the nodes that have stopped; to try again at once, pause and resume it", describe);
             } else if !subscription.config.has_endpoint() {
                 finding.remedy("see its state and its settings", describe);
             } else {
@@ -156,11 +166,41 @@ fn examine_subscription(findings: &mut Findings, subscription: &SubscriptionDesc
     }
 }
 
-fn waiting_messages(state: &SubscriptionState) -> String {
+fn examine_queue(findings: &mut Findings, name: &WorkName, problem: QueueProblem, facts: &str) {
+    let (code, summary, advice) = match problem {
+        QueueProblem::LeasesExpire => (
+            "queue-leases-expire",
+            "has expiring leases",
+            "see which workers hold its messages, and read their logs",
+        ),
+        QueueProblem::NoWorkers => (
+            "queue-without-workers",
+            "has no workers",
+            "start its workers, or delete it if it is no longer used; this lists the workers",
+        ),
+        _ => (
+            "queue-stalled",
+            "is stalled",
+            "solve the problem that is named; this lists the workers",
+        ),
+    };
+    findings
+        .add(
+            Severity::Warning,
+            code,
+            format!("queue {name} {summary}{facts}"),
+        )
+        .remedy(advice, about("subscription leases", name, ""));
+}
+
+fn waiting_messages(backlog: SubscriptionBacklog) -> String {
+    let Some((count, age)) = backlog.lag_messages.zip(backlog.lag) else {
+        return "the number of waiting messages is unknown".to_owned();
+    };
+    let bound = if backlog.is_complete { "" } else { "at least " };
     format!(
-        "{} messages wait, the oldest for {}",
-        state.lag_messages,
-        roughly(state.lag)
+        "{bound}{count} messages wait, the oldest for {}",
+        roughly(age)
     )
 }
 

@@ -29,7 +29,9 @@ pub use crate::administration::{
     ConnectorActivity, ConnectorDetails, ConnectorOffset, KeptSlot, NewConnector, OffsetChange,
     PartialTransaction,
 };
-pub use crate::administration::{DetailedSubscription, SubscriptionDetails};
+pub use crate::administration::{
+    DetailedSubscription, QueueProblem, QueueStatus, SubscriptionBacklog, SubscriptionDetails,
+};
 pub use crate::administration::{
     DifferenceKind, KeyDifference, TableVerification, Verification, VerificationCounts,
     VerificationOutcome, VerifyOptions,

@@ -344,19 +344,19 @@ fn add_integrations(text: &mut Exposition, survey: &ClusterSurvey) {
         });
         of_integrations.take(SERIES_MAX)
     };
-    let states = || subscriptions().filter_map(|(names, one)| Some((names, one.state.as_ref()?)));
+    let backlogs = || subscriptions().map(|(names, one)| (names, survey.backlog_of(&one.name)));
     let labels = ["integration", "topic", "subscription"];
     text.gauges(
         "integration_push_lag_messages",
         "Messages of an integration that a subscription has not finished",
         labels,
-        states().map(|(names, state)| (names, count(Some(state.lag_messages)))),
+        backlogs().map(|(names, backlog)| (names, count(backlog.lag_messages))),
     );
     text.gauges(
         "integration_push_lag_seconds",
         "Age of the oldest message of an integration that a subscription has not finished",
         labels,
-        states().map(|(names, state)| (names, seconds(Some(state.lag)))),
+        backlogs().map(|(names, backlog)| (names, seconds(backlog.lag))),
     );
     let letters = survey.dead_letters().into_iter();
     let letters = letters.filter(|letters| letters.kind == "subscription");

@@ -70,20 +70,18 @@ pub(crate) fn values(before: &ClusterSurvey, now: &ClusterSurvey) -> HistoryValu
 
 fn add_work(values: &mut HistoryValues, now: &ClusterSurvey) {
     if let Ok(subscriptions) = &now.subscriptions {
-        let states = || {
+        let backlogs = || {
             subscriptions
                 .iter()
-                .map(|one| (one.name.to_string(), one.state.as_ref()))
+                .map(|one| (one.name.to_string(), now.backlog_of(&one.name)))
         };
         values.insert(
             "subscription_lag_messages",
-            series(
-                states().map(|(name, state)| (name, count(state.map(|state| state.lag_messages)))),
-            ),
+            series(backlogs().map(|(name, backlog)| (name, count(backlog.lag_messages)))),
         );
         values.insert(
             "subscription_lag_seconds",
-            series(states().map(|(name, state)| (name, seconds(state.map(|state| state.lag))))),
+            series(backlogs().map(|(name, backlog)| (name, seconds(backlog.lag)))),
         );
         let letters = now.dead_letters().into_iter();
         values.insert(

@@ -34,6 +34,7 @@ mod pace;
 mod parked;
 mod pausing;
 mod progress;
+mod queue_health;
 mod reading;
 mod report;
 mod requests;

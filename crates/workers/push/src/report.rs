@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
 use flotilla_client::admin::{
     DeliveryAttempt, SubscriptionAnswer, SubscriptionPhase, SubscriptionState,
@@ -10,6 +9,7 @@ use flotilla_client::admin::{
 use flotilla_client::internal::subscription_report;
 use flotilla_client::{ClientError, JobOwnership, NodeId, Offset, PartitionIndex, TopicName};
 use flotilla_filter::OverBudget;
+use flotilla_protocol::v1;
 use flotilla_types::WorkName;
 use flotilla_worker::Clock;
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::attempted::Attempted;
 use crate::endpoint::Verdict;
 use crate::progress::{Ledger, MessagePlace};
+use crate::queue_health::{self, Expiries, QueueGauges, Stalls, UNKNOWN};
 use crate::throttle::Restriction;
 use crate::topic::{Blocked, Lag, LagHistory};
 
@@ -38,6 +39,7 @@ const ACCESS_LOST: &str = "flotilla_push_access_lost";
 const PAUSED_BY_FAILURE: &str = "flotilla_push_paused_by_failure";
 
 pub(crate) fn describe_metrics() {
+    queue_health::describe_metrics();
     describe_counter!(
         ATTEMPTS,
         "Requests to endpoints of subscriptions, by the class of the answer's status"
@@ -103,6 +105,9 @@ pub(crate) struct Report {
     dead_lettered: u64,
     was_down: bool,
     gauges: Gauges,
+    queue_gauges: Option<QueueGauges>,
+    pub(crate) expiries: Expiries,
+    pub(crate) stalls: Stalls,
 }
 
 /// The condition of a delivery at the time of a report.
@@ -116,6 +121,9 @@ pub(crate) struct Status {
     /// Number of messages that wait for a retry.
     pub(crate) retrying: usize,
     pub(crate) saved_before: BTreeMap<PartitionIndex, Offset>,
+    /// Whether all partitions were measured recently.
+    pub(crate) is_lag_complete: bool,
+    pub(crate) queue: Option<v1::QueueStatus>,
 }
 
 struct Gauges {
@@ -131,12 +139,20 @@ struct Gauges {
     filtered: Counter,
 }
 
+impl Gauges {
+    fn set_lag(&self, lag: Option<Lag>) {
+        self.lag_messages
+            .set(lag.map_or(UNKNOWN, |lag| lag.messages as f64));
+        self.lag_seconds
+            .set(lag.map_or(UNKNOWN, |lag| lag.age.as_secs_f64()));
+    }
+}
+
 impl Drop for Gauges {
     /// Another node may deliver now.
     fn drop(&mut self) {
+        self.set_lag(None);
         let gauges = [
-            &self.lag_messages,
-            &self.lag_seconds,
             &self.window,
             &self.breaker,
             &self.recovery_rate,
@@ -169,6 +185,7 @@ impl Report {
             expired: counter!(EXPIRED, "subscription" => label.clone()),
             filtered: counter!(FILTERED, "subscription" => label),
         };
+        gauges.set_lag(None);
         Self {
             ownership,
             node,
@@ -185,6 +202,9 @@ impl Report {
             dead_lettered: 0,
             was_down: false,
             gauges,
+            queue_gauges: None,
+            expiries: Expiries::new(Instant::now()),
+            stalls: Stalls::new(Instant::now()),
         }
     }
 
@@ -204,7 +224,10 @@ impl Report {
         let place = attempted.operation.place();
         let ended = &attempted.ended;
         match (ended.status, ended.verdict) {
-            (Some(200..300), _) | (None, Verdict::Done) => self.delivered += 1,
+            (Some(200..300), _) | (None, Verdict::Done) => {
+                self.delivered += 1;
+                self.expiries.note_accepted();
+            }
             _ => self.refused += 1,
         }
         self.last_attempts.push_front(DeliveryAttempt {
@@ -217,6 +240,10 @@ impl Report {
             detail: ended.detail.clone(),
         });
         self.last_attempts.truncate(ATTEMPTS_KEPT);
+    }
+
+    pub(crate) fn note_expired_lease(&mut self) {
+        self.expiries.note_expired();
     }
 
     pub(crate) fn last_cause(&self) -> Option<&str> {
@@ -299,19 +326,12 @@ impl Report {
         !self.lag.is_empty()
     }
 
-    /// The age of the oldest unfinished message.
-    pub(crate) fn lag_age(&self) -> Duration {
-        self.lag.latest.age
-    }
-
     pub(crate) fn blocked(&self) -> Option<Blocked> {
         self.lag.latest.blocked
     }
 
     pub(crate) fn note_lag(&mut self, lag: Lag, now: Instant) {
         self.lag.note(lag, now);
-        self.gauges.lag_messages.set(lag.messages as f64);
-        self.gauges.lag_seconds.set(lag.age.as_secs_f64());
     }
 
     pub(crate) fn publish(&mut self, ledger: &Ledger, status: Status) {
@@ -320,6 +340,13 @@ impl Report {
             status.in_flight,
         );
         let is_down = status.restriction.is_some_and(Restriction::is_outage);
+        let is_lag_known = status.is_lag_complete || self.lag.latest.messages > 0;
+        self.gauges.set_lag(is_lag_known.then_some(self.lag.latest));
+        if let Some(queue) = &status.queue {
+            self.queue_gauges
+                .get_or_insert_with(|| QueueGauges::new(&self.name))
+                .set(queue);
+        }
         self.gauges.window.set(size);
         self.gauges.breaker.set(u8::from(is_down));
         self.gauges.recovery_rate.set(match status.restriction {
@@ -337,7 +364,7 @@ impl Report {
                 tracing::info!(subscription = %self.name, "the endpoint no longer counts as down");
             }
         }
-        let caught_up_in = if is_down {
+        let caught_up_in = if is_down || !status.is_lag_complete {
             None
         } else {
             self.lag.caught_up_in(status.retrying as u64)
@@ -367,7 +394,11 @@ impl Report {
                 .collect(),
         };
         let outcomes = ledger.handled.outcomes();
-        self.ownership
-            .report(subscription_report(&state, &outcomes));
+        let state = v1::SubscriptionState {
+            lag_incomplete: !status.is_lag_complete,
+            queue: status.queue,
+            ..subscription_report(&state, &outcomes)
+        };
+        self.ownership.report(state.to_bytes());
     }
 }

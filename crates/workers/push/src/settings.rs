@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use flotilla_client::admin::{RequestDetails, SubscriptionDescription, SubscriptionDetails};
 use flotilla_client::internal::owner_rights;
-use flotilla_client::{DeliveryOptions, Principal, SubscriptionConfig, SubscriptionSettings};
+use flotilla_client::{
+    DeliveryOptions, Principal, SubscriptionConfig, SubscriptionSettings, Timestamp,
+};
 use flotilla_filter::{Filter, FilterError};
 use tokio::sync::watch;
 
@@ -67,6 +69,15 @@ impl Settings {
 
     pub(crate) fn delivery(&self) -> &DeliveryOptions {
         &self.details.delivery
+    }
+
+    /// The `max_in_flight` of a queue.
+    pub(crate) fn leases_max(&self) -> Option<u32> {
+        self.details.delivery.max_in_flight
+    }
+
+    pub(crate) fn partitions_added_at(&self) -> &[Timestamp] {
+        &self.details.partitions_added_at
     }
 
     pub(crate) fn requests(&self) -> &RequestDetails {

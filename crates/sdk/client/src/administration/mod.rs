@@ -19,6 +19,7 @@ pub(crate) mod replicas;
 mod replication;
 mod schemas;
 mod stop_check;
+mod subscription_backlog;
 mod subscription_outcomes;
 mod subscription_results;
 mod subscription_state;
@@ -75,6 +76,7 @@ pub use replicas::{
 pub use replication::{GroupReplication, ReplicaLag, ReplicaState, ReplicatedGroup, Replication};
 pub use schemas::{CheckedSchema, RegisteredSchema, SchemaVersion};
 pub use stop_check::{StopCheck, StopObstacle, StopObstacleKind};
+pub use subscription_backlog::{QueueProblem, QueueStatus, SubscriptionBacklog};
 pub use subscription_outcomes::{RedriveOutcome, RequestDetails, RequestOutcome, RewindOutcome};
 pub use subscription_results::{SubscriptionAnswer, SubscriptionResult, TestResult};
 pub use subscription_state::{DeliveryAttempt, SubscriptionPhase, SubscriptionState};

@@ -20,7 +20,8 @@ pub struct SubscriptionState {
     /// Details of the phase, such as the reason why the node cannot deliver. Can be empty.
     pub detail: String,
     pub reported_at: Timestamp,
-    /// Number of messages that are neither delivered nor dead-lettered.
+    /// Number of messages that are neither delivered nor dead-lettered. It is also 0 if it is unknown, unlike that of
+    /// [`SubscriptionBacklog`](super::SubscriptionBacklog).
     pub lag_messages: u64,
     /// Age of the oldest of these messages.
     pub lag: Duration,
@@ -113,15 +114,18 @@ impl SubscriptionPhase {
 impl SubscriptionState {
     /// Encodes the state for [`JobOwnership::report`](crate::JobOwnership::report) of the subscription's job.
     pub fn to_report(&self) -> Bytes {
-        self.to_report_with(&BTreeMap::new())
+        self.to_message(&BTreeMap::new()).to_bytes()
     }
 
-    /// Like [`Self::to_report`], with the outcomes of requests by their numbers.
-    pub(crate) fn to_report_with(&self, outcomes: &BTreeMap<u64, RequestOutcome>) -> Bytes {
+    /// The state with the outcomes of requests by their numbers.
+    pub(crate) fn to_message(
+        &self,
+        outcomes: &BTreeMap<u64, RequestOutcome>,
+    ) -> v1::SubscriptionState {
         let attempts = self.last_attempts.iter().map(DeliveryAttempt::write);
         let saved = self.saved_before.iter();
         let saved = saved.map(|(partition, offset)| (partition.get(), offset.get()));
-        let state = v1::SubscriptionState {
+        v1::SubscriptionState {
             node: self.node.get(),
             phase: self.phase.write().into(),
             detail: self.detail.clone(),
@@ -150,8 +154,8 @@ impl SubscriptionState {
             outcomes: (outcomes.iter())
                 .map(|(request, outcome)| outcome.write(*request))
                 .collect(),
-        };
-        state.to_bytes()
+            ..v1::SubscriptionState::default()
+        }
     }
 
     pub(super) fn read(state: v1::SubscriptionState) -> Self {

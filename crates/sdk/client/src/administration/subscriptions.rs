@@ -12,6 +12,7 @@ use flotilla_types::{ErrorCode, Timestamp, TopicName, WorkName};
 
 use super::Admin;
 use super::owners::{Owned, WorkOwner, without_owners};
+use super::subscription_backlog::SubscriptionBacklog;
 use super::subscription_outcomes::RequestDetails;
 use super::subscription_state::SubscriptionState;
 use crate::core::{Call, Repeat};
@@ -69,8 +70,11 @@ pub struct SubscriptionDetails {
     pub endpoint: EndpointOptions,
     pub delivery: DeliveryOptions,
     pub requests: RequestDetails,
+    pub backlog: SubscriptionBacklog,
     /// Whether all nodes support ids of messages that no other topic or cluster repeats.
     pub has_unique_ids: bool,
+    /// When partitions were added to the topic, oldest first.
+    pub partitions_added_at: Vec<Timestamp>,
 }
 
 impl DetailedSubscription {
@@ -359,7 +363,18 @@ fn read_details(subscription: &v1::PushSubscription) -> SubscriptionDetails {
         endpoint: settings.endpoint,
         delivery: settings.delivery,
         requests: RequestDetails::read(subscription),
+        backlog: subscription
+            .state
+            .as_ref()
+            .map(SubscriptionBacklog::read)
+            .unwrap_or_default(),
         has_unique_ids: subscription.has_unique_ids,
+        partitions_added_at: subscription
+            .partitions_added_at_ms
+            .iter()
+            .copied()
+            .map(Timestamp::from_millis)
+            .collect(),
     }
 }
 

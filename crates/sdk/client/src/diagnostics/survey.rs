@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::group_progress::{self, GroupProgress};
 use crate::administration::{
     Admin, ClusterDescription, ConnectorDescription, ConnectorDetails, FirstRecord, NodeCondition,
-    Owned, PartitionDescription, PlacementRisks, Recovery, Replication, Scope,
+    Owned, PartitionDescription, PlacementRisks, Recovery, Replication, Scope, SubscriptionBacklog,
     SubscriptionDescription, WorkOwner, without_owners,
 };
 use crate::{ApiError, ClientError, ServiceList, ServiceQuery, ServiceRegistry};
@@ -63,6 +63,7 @@ pub struct ClusterSurvey {
     pub subscriptions: Result<Vec<SubscriptionDescription>, ClientError>,
     pub connectors: Result<Vec<ConnectorDescription>, ClientError>,
     pub subscription_owners: BTreeMap<WorkName, WorkOwner>,
+    subscription_backlogs: BTreeMap<WorkName, SubscriptionBacklog>,
     pub connector_owners: BTreeMap<WorkName, WorkOwner>,
     /// Deleted connectors whose replication slots still exist.
     pub deleted_connectors: Vec<ConnectorDescription>,
@@ -243,6 +244,11 @@ impl Surveyor {
                 lags,
                 omitted_lags,
                 subscription_owners: owners(&subscriptions, |one| &one.name),
+                subscription_backlogs: subscriptions
+                    .iter()
+                    .flatten()
+                    .map(|listed| (listed.work.name.clone(), listed.details.backlog))
+                    .collect(),
                 connector_owners: owners(&connectors, |one| &one.name),
                 subscriptions: subscriptions.map(without_owners),
                 connectors: connectors.map(without_owners),
@@ -347,6 +353,14 @@ impl Surveyor {
 }
 
 impl ClusterSurvey {
+    /// The unfinished messages of a subscription, as far as they are known.
+    pub fn backlog_of(&self, subscription: &WorkName) -> SubscriptionBacklog {
+        self.subscription_backlogs
+            .get(subscription)
+            .copied()
+            .unwrap_or_default()
+    }
+
     /// All dead-letter topics that exist, also the empty ones.
     pub fn dead_letters(&self) -> Vec<DeadLetters<'_>> {
         let subscriptions = self.subscriptions.iter().flatten();

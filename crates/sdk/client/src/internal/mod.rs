@@ -17,8 +17,8 @@ use flotilla_types::{PartitionIndex, TopicId, TopicName};
 
 pub use self::admin::{
     NearReplicas, committed_offsets, describe_topic_with_keys, find_near_replicas, history_for,
-    list_kafka_nodes_with_zones, list_lagging_replicas, list_topics_with_internal, may,
-    watch_owned_connectors, watch_owned_subscriptions,
+    list_append_times, list_kafka_nodes_with_zones, list_lagging_replicas,
+    list_topics_with_internal, may, watch_owned_connectors, watch_owned_subscriptions,
 };
 use crate::admin::{
     ClusterDescription, ConnectorDetails, ConnectorOffset, ConnectorState, DeliveryTrace,
@@ -33,6 +33,18 @@ use crate::{
 /// The account of the caller in the node's pool for computations.
 pub fn compute_share(client: &Client) -> flotilla_compute::Share {
     client.core.channels.compute_share()
+}
+
+/// Lets a client inside a node, and all that are derived from it, notice added partitions at once.
+pub fn follow_partition_counts(
+    client: &Client,
+    count_of: impl Fn(&TopicName) -> Option<u32> + Send + Sync + 'static,
+) {
+    client
+        .core
+        .channels
+        .local_counts
+        .get_or_init(|| Box::new(count_of));
 }
 
 /// Reports a read to the observer of this task, if there is one.
@@ -81,12 +93,12 @@ pub fn write_connector_state(state: &ConnectorState) -> v1::ConnectorState {
     state.to_message()
 }
 
-/// Like [`SubscriptionState::to_report`], with the outcomes of requests by their numbers.
+/// The message of [`SubscriptionState::to_report`], with the outcomes of requests by their numbers.
 pub fn subscription_report(
     state: &SubscriptionState,
     outcomes: &BTreeMap<u64, RequestOutcome>,
-) -> Bytes {
-    state.to_report_with(outcomes)
+) -> v1::SubscriptionState {
+    state.to_message(outcomes)
 }
 
 /// Like [`DeliveryTrace::to_answer`], with the error of the filter.

@@ -55,13 +55,17 @@ impl Registry {
         });
     }
 
-    /// All series in the text format of Prometheus.
+    /// All series in the text format of Prometheus. A gauge that is not a number is unknown, and has no series.
     pub(super) fn render(&self) -> String {
         let counters = self.render_table(&self.counters, "counter", |key, value| {
             line(key, "", None, value.load(Relaxed))
         });
         let gauges = self.render_table(&self.gauges, "gauge", |key, value| {
-            line(key, "", None, f64::from_bits(value.load(Relaxed)))
+            let value = f64::from_bits(value.load(Relaxed));
+            if value.is_nan() {
+                return String::new();
+            }
+            line(key, "", None, value)
         });
         counters + &gauges + &self.render_table(&self.histograms, "histogram", histogram_lines)
     }
@@ -78,6 +82,7 @@ impl Registry {
             let metric = metrics.entry(series.key.name()).or_default();
             metric.push_str(&lines(&series.key, &series.value));
         }
+        metrics.retain(|_, lines| !lines.is_empty());
         let mut text = String::new();
         for (name, lines) in metrics {
             if let Some(description) = self.descriptions.lock().get(name) {

@@ -3,6 +3,8 @@
 use flotilla_types::WorkName;
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 
+use crate::queue_health::UNKNOWN;
+
 const ATTEMPTS: &str = "flotilla_queue_attempts_total";
 const REFUSED: &str = "flotilla_queue_refused_settlements_total";
 const LEASED: &str = "flotilla_queue_leased_messages";
@@ -11,7 +13,7 @@ const WAITING: &str = "flotilla_queue_waiting_calls";
 pub(crate) fn describe_metrics() {
     describe_counter!(
         ATTEMPTS,
-        "Leases that have ended, by their outcome: accepted, released, rejected or expired"
+        "Leases that have ended, by their outcome: accepted, released, deferred, rejected or expired"
     );
     describe_counter!(REFUSED, "Settlements whose receipt was stale or invalid");
     describe_gauge!(LEASED, "Messages of a queue that workers hold");
@@ -21,6 +23,7 @@ pub(crate) fn describe_metrics() {
 pub(super) struct Meters {
     pub(super) accepted: Counter,
     pub(super) released: Counter,
+    pub(super) deferred: Counter,
     pub(super) rejected: Counter,
     pub(super) expired: Counter,
     pub(super) refused: Counter,
@@ -34,6 +37,7 @@ impl Meters {
         Self {
             accepted: attempts("accepted"),
             released: attempts("released"),
+            deferred: attempts("deferred"),
             rejected: attempts("rejected"),
             expired: attempts("expired"),
             refused: counter!(REFUSED, "subscription" => queue.to_string()),
@@ -46,7 +50,7 @@ impl Meters {
 impl Drop for Meters {
     /// Another node may deliver now.
     fn drop(&mut self) {
-        self.leased.set(0.0);
+        self.leased.set(UNKNOWN);
         self.waiting.set(0.0);
     }
 }

@@ -8,6 +8,7 @@ use flotilla_client::admin::FirstRecord;
 use flotilla_client::{
     Client, ClientError, Offset, OffsetSpec, PartitionIndex, Timestamp, TopicName,
 };
+use futures::future::join;
 use futures::{StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
@@ -37,13 +38,15 @@ pub(crate) struct Measured {
     pub(crate) lag: Lag,
     /// The offsets from the first open transaction on, for the partitions that have one.
     pub(super) unreadable: BTreeMap<PartitionIndex, Range<Offset>>,
+    /// The offsets that were left to read, for the partitions with a leader.
+    pub(super) unread: BTreeMap<PartitionIndex, Range<Offset>>,
+    /// A partition whose leader has not responded.
+    pub(super) unreachable: Option<PartitionIndex>,
     pub(crate) at: Timestamp,
     /// High watermarks of the partitions with unfinished messages.
     pub(crate) ends: BTreeMap<PartitionIndex, Offset>,
     /// The partitions that have not deleted any message yet, as far as this measurement shows it.
     pub(crate) whole: BTreeSet<PartitionIndex>,
-    /// The partitions whose unread messages are all deleted or aborted.
-    pub(crate) vanished: BTreeSet<PartitionIndex>,
     /// High watermarks of all partitions with a leader.
     pub(crate) high_watermarks: BTreeMap<PartitionIndex, Offset>,
 }
@@ -158,6 +161,8 @@ pub(crate) async fn measure(
     let mut lag = Lag::default();
     let mut high_watermarks = BTreeMap::new();
     let mut behind = Vec::new();
+    let mut unread = BTreeMap::new();
+    let mut unreachable = None;
     for end in ends {
         let known = unfinished.get(&end.partition).copied();
         let known = known.unwrap_or(Unfinished {
@@ -166,26 +171,35 @@ pub(crate) async fn measure(
             open: 0,
         });
         let Ok(high_watermark) = end.offset else {
-            // The partition has no leader at present.
+            unreachable.get_or_insert(end.partition);
             lag.messages += known.open;
             continue;
         };
         high_watermarks.insert(end.partition, high_watermark);
+        unread.insert(end.partition, known.next..high_watermark);
         if high_watermark > known.next || known.open > 0 {
             behind.push((end.partition, known, high_watermark));
         }
     }
-    let oldest = look_up_oldest(&client, &topic, &behind).await;
+    let mut firsts = Vec::new();
+    let mut nexts = Vec::new();
+    for &(partition, known, high_watermark) in &behind {
+        firsts.push((partition, known.first));
+        if known.open > 0 && known.next < high_watermark {
+            nexts.push((partition, known.next));
+        }
+    }
+    let (oldest, oldest_unread) = join(
+        first_records(&client, &topic, &firsts),
+        first_records(&client, &topic, &nexts),
+    )
+    .await;
+    skip_gaps(&mut unread, &oldest);
+    skip_gaps(&mut unread, &oldest_unread);
     let mut unfinished_ends = BTreeMap::new();
-    let mut vanished = BTreeSet::new();
     for (partition, known, high_watermark) in behind {
         let from = |offset: Offset| high_watermark.get().saturating_sub(offset.get());
         let mut messages = from(known.next) + known.open;
-        let is_unreadable =
-            |first: &Option<FirstRecord>| first.is_none_or(|first| first.offset >= high_watermark);
-        if oldest.get(&partition).is_some_and(is_unreadable) {
-            vanished.insert(partition);
-        }
         match oldest.get(&partition) {
             // All of them are deleted or aborted.
             Some(None) => continue,
@@ -219,24 +233,37 @@ pub(crate) async fn measure(
             .collect(),
         lag,
         unreadable: unreadable.collect(),
+        unread,
+        unreachable,
         at: now,
         ends: unfinished_ends,
-        vanished,
         high_watermarks,
     })
 }
 
-/// The oldest unfinished message that each partition still has. Partitions that do not respond in time are missing.
-async fn look_up_oldest(
+/// Lets each range start at a message. Deleted records and the markers of transactions are never read.
+fn skip_gaps(
+    unread: &mut BTreeMap<PartitionIndex, Range<Offset>>,
+    firsts: &BTreeMap<PartitionIndex, Option<FirstRecord>>,
+) {
+    for (partition, offsets) in unread {
+        if let Some(first) = firsts.get(partition) {
+            offsets.start = first.map_or(offsets.end, |first| first.offset.max(offsets.start));
+        }
+    }
+}
+
+/// The first message of each partition from an offset on. Partitions that do not respond in time are missing.
+async fn first_records(
     client: &Client,
     topic: &TopicName,
-    behind: &[(PartitionIndex, Unfinished, Offset)],
+    starts: &[(PartitionIndex, Offset)],
 ) -> BTreeMap<PartitionIndex, Option<FirstRecord>> {
     let admin = &client.admin();
-    let lookups: Vec<_> = behind
+    let lookups: Vec<_> = starts
         .iter()
-        .map(|&(partition, known, _)| async move {
-            let first = admin.first_record(topic, partition, known.first).await;
+        .map(|&(partition, start)| async move {
+            let first = admin.first_record(topic, partition, start).await;
             Some((partition, first.ok()?))
         })
         .collect();

@@ -1,7 +1,9 @@
 //! Measures the lag, one measurement at a time, and keeps what the measurements show about the partitions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_client::{ClientError, Offset, PartitionIndex};
 use flotilla_worker::Tasks;
@@ -10,7 +12,10 @@ use tokio::time::Instant;
 use super::blocked::OpenTransactions;
 use super::lag::{self, Arrivals, Lag, Measured};
 use crate::context::Context;
-use crate::progress::Ledger;
+use crate::progress::{Ledger, Origin, Source};
+
+/// An election takes less than this time.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(10);
 
 pub(crate) struct LagMeter {
     context: Arc<Context>,
@@ -18,6 +23,12 @@ pub(crate) struct LagMeter {
     arrivals: Arrivals,
     transactions: OpenTransactions,
     readable: BTreeSet<PartitionIndex>,
+    /// The offsets that were left to read when each partition last responded.
+    unread: BTreeMap<PartitionIndex, Range<Offset>>,
+    /// A partition that is missing in the latest measurement.
+    unreachable: Option<PartitionIndex>,
+    /// When all partitions were last measured, or else when this node took over.
+    completed_at: Instant,
 }
 
 impl LagMeter {
@@ -28,6 +39,9 @@ impl LagMeter {
             arrivals: Arrivals::default(),
             transactions: OpenTransactions::default(),
             readable: BTreeSet::new(),
+            unread: BTreeMap::new(),
+            unreachable: None,
+            completed_at: Instant::now(),
         }
     }
 
@@ -57,6 +71,11 @@ impl LagMeter {
     /// Applies a measurement. Returns the number of messages that have arrived since the first one.
     pub(crate) fn note(&mut self, measured: &Measured) -> u64 {
         self.readable = measured.ends.keys().copied().collect();
+        self.unread.extend(measured.unread.clone());
+        self.unreachable = measured.unreachable;
+        if measured.unreachable.is_none() {
+            self.completed_at = Instant::now();
+        }
         self.arrivals.note(&measured.high_watermarks)
     }
 
@@ -68,6 +87,53 @@ impl LagMeter {
             age: measured.lag.age.max(blocked.age),
             blocked: Some(blocked),
         })
+    }
+
+    /// Whether all partitions were measured recently.
+    pub(crate) fn is_complete(&self) -> bool {
+        !self.unread.is_empty()
+            && self.unreachable.is_none()
+            && self.completed_at.elapsed() < UNREACHABLE_AFTER
+    }
+
+    /// Explains what cannot be read, if that has lasted for a while.
+    pub(crate) fn outage(&self) -> Option<String> {
+        if self.completed_at.elapsed() < UNREACHABLE_AFTER {
+            return None;
+        }
+        let topic = &self.context.topic;
+        let partition = match self.unreachable {
+            Some(partition) => format!("partition {partition}"),
+            None => "a partition".to_owned(),
+        };
+        Some(format!(
+            "{partition} of topic {topic} has no reachable leader, so its messages wait and may be missing from the lag: check the nodes and their network"
+        ))
+    }
+
+    /// Number of messages of the topic that are known to exist, and are not finished now.
+    pub(crate) fn unfinished_count(&self, ledger: &Ledger) -> u64 {
+        let origin = Origin::Topic;
+        let unread = self
+            .unread
+            .keys()
+            .map(|&partition| self.unread_count(Source { origin, partition }, ledger));
+        let sources = ledger
+            .sources
+            .iter()
+            .filter(|(source, _)| source.origin == Origin::Topic);
+        let open = sources.map(|(_, progress)| progress.open.len() as u64);
+        unread.chain(open).sum()
+    }
+
+    /// Number of messages of the topic that are left to read in this source.
+    pub(crate) fn unread_count(&self, source: Source, ledger: &Ledger) -> u64 {
+        let (Origin::Topic, Some(offsets)) = (source.origin, self.unread.get(&source.partition))
+        else {
+            return 0;
+        };
+        let next = ledger.next(source).max(offsets.start);
+        offsets.end.get().saturating_sub(next.get())
     }
 
     /// Whether the partition had a leader and unfinished messages in the latest measurement.
@@ -86,5 +152,6 @@ impl LagMeter {
     /// Discards the offsets of a topic that was created again.
     pub(crate) fn forget_offsets(&mut self) {
         self.arrivals.forget_offsets();
+        self.unread.clear();
     }
 }

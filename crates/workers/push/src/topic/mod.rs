@@ -8,8 +8,8 @@ mod survey;
 mod surveyor;
 
 pub(crate) use self::blocked::Blocked;
-pub(crate) use self::fetch::{fetch_again, is_gone};
+pub(crate) use self::fetch::{fetch_again, first_appended_since, is_gone};
 pub(crate) use self::lag::{Lag, LagHistory, Measured};
 pub(crate) use self::lag_meter::LagMeter;
-pub(crate) use self::survey::{Kept, Survey, TimestampsOfExpiry, offsets};
+pub(crate) use self::survey::{Kept, Survey, known_offsets, offsets};
 pub(crate) use self::surveyor::Surveyor;

@@ -1,5 +1,7 @@
 //! Determines the phase of a delivery, and explains it to operators.
 
+mod queue;
+
 use std::time::Duration;
 
 use flotilla_client::DeliveryOrder;
@@ -7,9 +9,7 @@ use flotilla_client::admin::SubscriptionPhase;
 use tokio::time::Instant;
 
 use super::Delivery;
-use super::pull::{IDLE_AFTER, full_detail};
 use crate::endpoint::rfc_3339;
-use crate::expiry;
 use crate::leases::Leases;
 use crate::report::Status;
 use crate::throttle::Restriction;
@@ -21,7 +21,18 @@ const WAITS_FOR_RATE: &str = "messages wait because of max_per_second";
 impl Delivery {
     pub(super) fn publish_state(&mut self) {
         let restriction = self.restriction();
-        let (phase, detail) = self.phase(restriction);
+        let (phase, mut detail) = self.phase(restriction);
+        let mut queue = self.queue_counts();
+        if let Some(queue) = &mut queue
+            && let Some((problem, explanation)) = self.check_queue(queue)
+            && matches!(
+                phase,
+                SubscriptionPhase::Starting | SubscriptionPhase::Delivering
+            )
+        {
+            queue.set_problem(problem);
+            detail = explanation;
+        }
         let ledger = self.backlog.ledger();
         let status = Status {
             phase,
@@ -30,7 +41,9 @@ impl Delivery {
             window: self.window_size(),
             in_flight: self.attempts.in_flight() + self.leases.as_ref().map_or(0, Leases::count),
             retrying: self.backlog.retrying_count(),
-            saved_before: expiry::saved_before(self.surveyor.latest(), ledger),
+            saved_before: self.saved_before(),
+            is_lag_complete: self.lag.is_complete(),
+            queue,
         };
         self.report.publish(ledger, status);
     }
@@ -68,6 +81,9 @@ impl Delivery {
         if checks_address || !self.report.knows_lag() {
             return (SubscriptionPhase::Starting, String::new());
         }
+        if let Some(outage) = self.lag.outage() {
+            return (SubscriptionPhase::Delivering, outage);
+        }
         let blocked = self.report.blocked();
         if let Some(blocked) = blocked.filter(|blocked| blocked.age >= TRANSACTION_AGE_USUAL) {
             let detail = format!(
@@ -75,6 +91,9 @@ impl Delivery {
                  administrator can end it",
                 blocked.messages, blocked.offset, blocked.partition
             );
+            return (SubscriptionPhase::Delivering, detail);
+        }
+        if let Some(detail) = self.reading.order_detail(ledger) {
             return (SubscriptionPhase::Delivering, detail);
         }
         if let Some(leases) = &self.leases {
@@ -89,34 +108,6 @@ impl Delivery {
             (None, _) => String::new(),
         };
         (SubscriptionPhase::Delivering, detail)
-    }
-
-    /// Why due messages wait. It does not quote the reasons of workers, which can repeat the content of messages.
-    fn queue_detail(&self, leases: &Leases) -> String {
-        let Some(partition) = self.backlog.offers().first_partition() else {
-            let full = self.reading.full_partition(self.backlog.ledger());
-            return full.map_or_else(String::new, |(partition, count)| {
-                format!(
-                    "partition {partition} has {count} messages that are leased, delayed or wait for their key, which is its \
-                     limit: newer ones wait"
-                )
-            });
-        };
-        if leases.idle_for() >= IDLE_AFTER {
-            "no worker asks for messages".to_owned()
-        } else if leases.waits_for_rate() {
-            WAITS_FOR_RATE.to_owned()
-        } else if let Some(detail) = full_detail(leases) {
-            detail
-        } else if leases.has_receivers() && !self.may_read() && self.report.lag_age() >= IDLE_AFTER
-        {
-            format!(
-                "workers wait for other partitions than {partition}, whose messages hold up the queue: check that Kafka's \
-                 consumers reach its leader"
-            )
-        } else {
-            String::new()
-        }
     }
 
     fn waits_for_rate(&self) -> bool {
