@@ -1,6 +1,7 @@
 //! Lists the transactional ids of all coordinators.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use flotilla_protocol::ApiError;
 use flotilla_protocol::group_names::unescape;
@@ -48,15 +49,12 @@ impl LocalCall for internal::ListTransactionsRequest {
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         node.refuse_when_stopping()?;
-        let mut listed: Listed<internal::TransactionSummary> = if self.skips_idle {
-            let listed = list_coordinated::<Unfinished>(node, service, &origin).await?;
-            Listed {
-                parts: listed.parts.into_iter().map(|part| part.0).collect(),
-                coordinators: listed.coordinators,
-            }
-        } else {
-            list_coordinated(node, service, &origin).await?
+        let query = TransactionQuery {
+            progress: Arc::clone(&service.progress),
+            skips_idle: self.skips_idle,
         };
+        let mut listed: Listed<internal::TransactionSummary> =
+            list_coordinated(node, &query, &origin).await?;
         listed.parts.retain_mut(|one| {
             hide_participants(node, &origin, one);
             is_visible(node, &origin, one)
@@ -78,59 +76,37 @@ impl LocalCall for internal::ListTransactionsRequest {
     }
 }
 
+pub(crate) struct TransactionQuery {
+    progress: Arc<Progress>,
+    /// A cluster can have a million idle ids.
+    skips_idle: bool,
+}
+
 impl Listing for internal::TransactionSummary {
     type Request = internal::ListTransactionsRequest;
-    type Source = TransactionService;
+    type Source = TransactionQuery;
 
-    fn led(
-        node: &Node,
-        service: &TransactionService,
-        coordinator: &Coordinator,
-    ) -> Option<Vec<Self>> {
+    fn request(query: &TransactionQuery) -> Self::Request {
+        internal::ListTransactionsRequest {
+            skips_idle: query.skips_idle,
+            ..Default::default()
+        }
+    }
+
+    fn led(node: &Node, query: &TransactionQuery, coordinator: &Coordinator) -> Option<Vec<Self>> {
         let metadata = node.state();
         Some(coordinator.look(|state| {
-            let all = state.transactions().all();
-            all.map(|(id, known)| summary(&metadata, &service.progress, id, known))
-                .collect()
+            let summarise = |(id, known)| summary(&metadata, &query.progress, id, known);
+            if query.skips_idle {
+                state.transactions().unfinished().map(summarise).collect()
+            } else {
+                state.transactions().all().map(summarise).collect()
+            }
         }))
     }
 
     fn read(response: Response<internal::ListTransactionsResponse>) -> Listed<Self> {
         Listed::read(response, |response| response.transactions)
-    }
-}
-
-/// An item of the list without idle ids, of which a cluster can have a million.
-struct Unfinished(internal::TransactionSummary);
-
-impl Listing for Unfinished {
-    type Request = internal::ListTransactionsRequest;
-    type Source = TransactionService;
-
-    fn request(_: &TransactionService) -> Self::Request {
-        internal::ListTransactionsRequest {
-            skips_idle: true,
-            ..Default::default()
-        }
-    }
-
-    fn led(
-        node: &Node,
-        service: &TransactionService,
-        coordinator: &Coordinator,
-    ) -> Option<Vec<Self>> {
-        let metadata = node.state();
-        Some(coordinator.look(|state| {
-            let ids = state.transactions().unfinished();
-            ids.map(|(id, known)| Self(summary(&metadata, &service.progress, id, known)))
-                .collect()
-        }))
-    }
-
-    fn read(response: Response<internal::ListTransactionsResponse>) -> Listed<Self> {
-        Listed::read(response, |response| {
-            response.transactions.into_iter().map(Self).collect()
-        })
     }
 }
 

@@ -26,7 +26,7 @@ const LEVEL: FormatLevel = FormatLevel::new(2);
 pub(crate) struct TransactionService {
     pub(super) node: Arc<Node>,
     pub(super) metadata: Arc<MetadataService>,
-    pub(super) progress: Progress,
+    pub(super) progress: Arc<Progress>,
     pub(super) meters: TransactionMeters,
     pub(crate) hold: VerdictHold,
     confirmed: ConfirmedProducers,
@@ -50,7 +50,7 @@ impl TransactionService {
         Arc::new_cyclic(|this| Self {
             node,
             metadata,
-            progress: Progress::default(),
+            progress: Arc::default(),
             meters: TransactionMeters::new(),
             hold: VerdictHold::default(),
             confirmed: ConfirmedProducers::default(),
