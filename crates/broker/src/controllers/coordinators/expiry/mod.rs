@@ -53,8 +53,10 @@ async fn try_to_sweep(node: &Arc<Node>, coordinator: &Coordinator) {
     let group = coordinator.raft_group();
     match timeout(SWEEP_TIMEOUT, Box::pin(sweep(node, coordinator))).await {
         Ok(Ok(())) => {}
+        // The next leader sweeps again.
+        Ok(Err(_)) if !coordinator.is_leader() => {}
         Ok(Err(error)) => {
-            tracing::debug!(%group, %error, "cannot delete unused groups and jobs; retrying")
+            tracing::warn!(%group, %error, "cannot delete unused groups and jobs; retrying")
         }
         Err(_) => {
             tracing::warn!(%group, "the search for unused groups and jobs has timed out; retrying")
