@@ -118,9 +118,10 @@ impl Run {
         let drops_deletions = seed.is_multiple_of(2);
         let has_metadata = scenario.loses_disks();
         let node = |id| {
-            let shares_from_ms = match seed.is_multiple_of(UPGRADE_ONE_IN) {
-                true => rng.random_range(UPGRADE_MS),
-                false => 0,
+            let shares_from_ms = if seed.is_multiple_of(UPGRADE_ONE_IN) {
+                rng.random_range(UPGRADE_MS)
+            } else {
+                0
             };
             Node::new(
                 id,
