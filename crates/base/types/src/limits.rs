@@ -50,6 +50,9 @@ pub const SERVICE_CALL_MS_DEFAULT: u32 = 10_000;
 pub const SESSION_TIMEOUT_MS_MIN: u32 = 1_000;
 /// Maximum session timeout of a consumer group member or a job owner, in milliseconds.
 pub const SESSION_TIMEOUT_MS_MAX: u32 = 1_800_000;
+/// Time after its last renewal for which the node of a queue gives out leases, in milliseconds. If that node is unreachable,
+/// another one can then take over.
+pub const QUEUE_TAKEOVER_MS: u64 = 1_500;
 
 /// Maximum number of topics in one manifest.
 pub const MANIFEST_TOPICS_MAX: usize = 200_000;

@@ -3,16 +3,19 @@
 //! Each node transfers only the leadership that it holds itself, so two nodes never act on the same partition.
 //! It transfers one partition at a time, and only to a node that has been up for a while, whose disk keeps up,
 //! and whose replica is almost caught up. A draining node does not wait for that time to pass.
+//!
+//! The progress topic of a queue is led by the node that delivers the queue, which saves each settlement a round trip.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_state::metadata::{LeaderTransfer, NodeDuty};
-use flotilla_types::{NodeId, RaftGroupId};
+use flotilla_state::metadata::{LeaderTransfer, MetadataState, NodeDuty, Partition};
+use flotilla_types::{JobName, NodeId, RaftGroupId, TopicName};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::controllers::led::Led;
+use crate::controllers::queue_owners::{belongs_to_queue, owning_node};
 use crate::core::node::Node;
 
 /// Timeout for one transfer. Writes to the partition wait meanwhile.
@@ -86,12 +89,50 @@ async fn transfer_all(node: &Node, stable: &BTreeSet<NodeId>) {
 /// The partitions that this node leads and others should lead.
 fn transfers(node: &Node, stable: &BTreeSet<NodeId>) -> Vec<LeaderTransfer> {
     let state = node.state();
-    let led: BTreeMap<RaftGroupId, NodeId> = state
+    let mut led: BTreeMap<RaftGroupId, NodeId> = state
         .placements()
         .filter(|placed| Led::here(node, placed.raft_group).is_some())
         .map(|placed| (placed.raft_group, node.id))
         .collect();
-    state.leader_transfers(&led, stable)
+    let mut transfers = Vec::new();
+    for topic in state
+        .topics()
+        .filter(|topic| belongs_to_queue(&state, topic.name.as_str()))
+    {
+        for placed in &topic.partitions {
+            let raft_group = placed.raft_group;
+            if let Some(from) = led.remove(&raft_group)
+                && let Some(delivering) = delivering_node(node, &topic.name)
+                && let to = progress_leader(&state, placed, delivering)
+                && stable.contains(&to)
+            {
+                transfers.push(LeaderTransfer {
+                    raft_group,
+                    from,
+                    to,
+                });
+            }
+        }
+    }
+    transfers.extend(state.leader_transfers(&led, stable));
+    transfers
+}
+
+fn progress_leader(state: &MetadataState, progress: &Partition, delivering: NodeId) -> NodeId {
+    if progress.replicas.contains(&delivering) && state.active_nodes().any(|id| id == delivering) {
+        delivering
+    } else {
+        progress.preferred_leader()
+    }
+}
+
+/// `None` also if this node has no replica of the coordinator. The leadership then stays where it is.
+fn delivering_node(node: &Node, progress: &TopicName) -> Option<NodeId> {
+    let job = JobName::parse(progress.as_str()).ok()?;
+    let group = node.state().coordinator_of(job.as_str())?.raft_group;
+    node.raft
+        .coordinator(group)?
+        .look(|state| owning_node(state, &job))
 }
 
 fn is_ready(led: &Led, to: NodeId) -> bool {

@@ -17,6 +17,7 @@ mod led;
 pub(crate) mod metadata_members;
 pub(crate) mod moves;
 pub(crate) mod open_transactions;
+mod queue_owners;
 pub(crate) mod quotas;
 pub(crate) mod reconcile;
 pub(crate) mod retention;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_client::{Client, ClientError, JobConfig, JobName, JobOwnership, NodeId};
+use flotilla_types::internal_names::{job_owner_name, job_owner_node};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -44,6 +45,8 @@ pub struct Supervisor<W: Work> {
     tasks: Tasks<JobName>,
     /// When this node first saw the job without an owner.
     free_since: BTreeMap<JobName, Instant>,
+    /// The other node that has last owned each job. It has failed or stopped if the job is free, so nobody waits for it.
+    last_owners: BTreeMap<JobName, Option<NodeId>>,
     nodes: Nodes,
 }
 
@@ -75,6 +78,7 @@ impl<W: Work> Supervisor<W> {
             running: BTreeMap::new(),
             tasks: Tasks::new(),
             free_since: BTreeMap::new(),
+            last_owners: BTreeMap::new(),
             nodes: Nodes::default(),
         }
     }
@@ -137,16 +141,16 @@ impl<W: Work> Supervisor<W> {
         let owned = self.owned().await;
         let now = Instant::now();
         self.free_since
-            .retain(|job, _| idle.contains(job) && !owned.contains(job));
-        let nodes: Vec<_> = self.nodes.alive_since.keys().copied().collect();
+            .retain(|job, _| idle.contains(job) && !owned.contains_key(job));
         let mut free = Vec::new();
-        for job in idle.difference(&owned) {
+        for job in idle.iter().filter(|job| !owned.contains_key(*job)) {
             let free_since = *self.free_since.entry(job.clone()).or_insert(now);
-            let rank = u32::try_from(rank(job, self.node, &nodes)).unwrap_or(u32::MAX);
-            if now.duration_since(free_since) >= WAIT_PER_RANK.saturating_mul(rank) {
+            if now.duration_since(free_since) >= self.delay_for(job) {
                 free.push(job);
             }
         }
+        self.last_owners.extend(owned);
+        self.last_owners.retain(|job, _| idle.contains(job));
         for jobs in free.chunks(ACQUIRED_MAX) {
             let mut acquiring = Tasks::new();
             for job in jobs {
@@ -161,19 +165,34 @@ impl<W: Work> Supervisor<W> {
         Ok(())
     }
 
-    /// The jobs that have an owner. If they are unknown, none: acquiring one that is owned changes nothing.
-    async fn owned(&self) -> BTreeSet<JobName> {
+    /// How long this node leaves a free job to the nodes that are ranked ahead of it.
+    fn delay_for(&self, job: &JobName) -> Duration {
+        let last_owner = self.last_owners.get(job).copied().flatten();
+        let alive = self.nodes.alive_since.keys().copied();
+        let candidates: Vec<_> = alive.filter(|node| Some(*node) != last_owner).collect();
+        let rank = u32::try_from(rank(job, self.node, &candidates)).unwrap_or(u32::MAX);
+        WAIT_PER_RANK.saturating_mul(rank)
+    }
+
+    /// The jobs that have an owner, and its node. If they are unknown, none: acquiring one that is owned changes nothing.
+    async fn owned(&self) -> BTreeMap<JobName, Option<NodeId>> {
         match timeout(COORDINATOR_TIMEOUT, self.client.jobs().list_owned()).await {
-            Ok(Ok(owned)) => return owned.into_iter().map(|job| job.job).collect(),
+            Ok(Ok(owned)) => {
+                let owners = owned
+                    .into_iter()
+                    .filter_map(|job| Some((job.job, job_owner_node(&job.owner?.client_name))));
+                return owners.collect();
+            }
             Ok(Err(error)) => tracing::debug!(%error, "it is unknown which jobs are free"),
             Err(_) => tracing::debug!("the list of jobs takes too long"),
         }
-        BTreeSet::new()
+        BTreeMap::new()
     }
 
     fn start(&mut self, job: &JobName, config: &W::Config, ownership: JobOwnership) {
         tracing::info!(%job, token = %ownership.token(), "this node takes over");
         self.free_since.remove(job);
+        self.last_owners.remove(job);
         let (sender, receiver) = watch::channel(config.clone());
         let stop = CancellationToken::new();
         let ownership = Arc::new(ownership);
@@ -263,7 +282,7 @@ impl<W: Work> Supervisor<W> {
 /// `None` if another node owns the job, or if its coordinator does not respond in time.
 async fn acquire(client: Client, node: NodeId, job: JobName) -> (JobName, Option<JobOwnership>) {
     let wanted = JobConfig {
-        client_name: format!("node {node}"),
+        client_name: job_owner_name(node),
         session_timeout: SESSION_TIMEOUT,
         ..JobConfig::new(job.clone())
     };

@@ -55,7 +55,12 @@ impl CoordinatorCall for v1::RenewJobRequest {
             None
         };
         let session = session.ok_or_else(|| errors::stale_token(&job, token))?;
-        service.sessions.note_heartbeat(coordinator, session);
+        service
+            .sessions
+            .note_heartbeat(coordinator, session.clone());
+        if service.sessions.is_expiring(coordinator, &session) {
+            return Err(errors::stale_token(&job, token));
+        }
         // The ownership must not end because of a report that is too large.
         match self.report {
             Some(report) if report.len() > JOB_REPORT_BYTES_MAX => {

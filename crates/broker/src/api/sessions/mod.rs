@@ -78,6 +78,8 @@ pub(crate) struct CoordinatorEpoch {
 struct Led {
     epoch: LeaderEpoch,
     heard: HashMap<Session, Instant>,
+    /// The job owners that have timed out, until their end is applied.
+    expiring: HashSet<Session>,
     /// The last report of each job owner.
     reports: HashMap<JobName, Bytes>,
     /// The last caller of each member with a pattern. Its rights decide what the pattern matches.
@@ -124,13 +126,21 @@ impl Sessions {
         for (session, timeout) in known {
             let at = heard.remove(&session).unwrap_or(now);
             led.heard.insert(session.clone(), at);
-            if now.saturating_duration_since(at) >= timeout {
+            if now.saturating_duration_since(at) >= timeout || led.expiring.contains(&session) {
                 silent.push(session);
             }
         }
         led.callers
             .retain(|session, _| led.heard.contains_key(session));
+        let owners = silent.iter().filter(|session| session.job().is_some());
+        led.expiring = owners.cloned().collect();
         silent
+    }
+
+    /// Whether this job owner has timed out. No heartbeat changes that, because its end may already be proposed.
+    pub(crate) fn is_expiring(&self, coordinator: &Coordinator, session: &Session) -> bool {
+        let led = CoordinatorEpoch::of(coordinator);
+        led_in(&mut self.led.lock(), led).expiring.contains(session)
     }
 
     /// Removes coordinators that this node no longer leads.
@@ -197,6 +207,7 @@ fn led_in(led: &mut HashMap<RaftGroupId, Led>, leadership: CoordinatorEpoch) -> 
     let known = led.entry(leadership.coordinator).or_insert_with(|| Led {
         epoch,
         heard: HashMap::new(),
+        expiring: HashSet::new(),
         reports: HashMap::new(),
         callers: HashMap::new(),
         with_new_callers: HashSet::new(),
@@ -204,6 +215,7 @@ fn led_in(led: &mut HashMap<RaftGroupId, Led>, leadership: CoordinatorEpoch) -> 
     if known.epoch != epoch {
         known.epoch = epoch;
         known.heard.clear();
+        known.expiring.clear();
         known.reports.clear();
         known.callers.clear();
     }
@@ -253,6 +265,18 @@ mod tests {
             silent(&sessions, 1, &["a", "b"], start + TIMEOUT),
             [member("a")]
         );
+    }
+
+    #[test]
+    fn late_renewal_does_not_save_an_owner() {
+        let sessions = Sessions::default();
+        let start = Instant::now();
+        let silent =
+            || sessions.silent(led_in_epoch(1), vec![(owner(1), TIMEOUT)], start + TIMEOUT);
+        sessions.note(led_in_epoch(1), owner(1), start);
+        assert_eq!(silent(), [owner(1)]);
+        sessions.note(led_in_epoch(1), owner(1), start + TIMEOUT);
+        assert_eq!(silent(), [owner(1)]);
     }
 
     #[test]

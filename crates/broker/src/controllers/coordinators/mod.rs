@@ -3,6 +3,7 @@
 //! the others to [`expiry`].
 
 mod expiry;
+mod suspects;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
+use self::suspects::Suspects;
 use crate::api::groups::rebalance;
 use crate::api::services::leases;
 use crate::api::sessions::{CoordinatorEpoch, Known, Session, Sessions};
@@ -47,6 +49,7 @@ struct Maintenance {
     distributed: Mutex<HashMap<(RaftGroupId, GroupId), Basis>>,
     /// The leadership and the metadata version for which offsets of deleted topics were removed.
     swept: Mutex<HashMap<RaftGroupId, (LeaderEpoch, u64)>>,
+    suspects: Mutex<Suspects>,
 }
 
 /// Runs until the node stops.
@@ -59,6 +62,7 @@ pub(crate) async fn run(node: Arc<Node>, sessions: Arc<Sessions>) {
         sessions,
         distributed: Mutex::default(),
         swept: Mutex::default(),
+        suspects: Mutex::default(),
     };
     loop {
         tokio::select! {
@@ -74,6 +78,10 @@ pub(crate) async fn run(node: Arc<Node>, sessions: Arc<Sessions>) {
 
 impl Maintenance {
     async fn keep(&self) {
+        let raft = &self.node.raft;
+        self.suspects
+            .lock()
+            .observe(&raft.known_peers(), &raft.connected_peers(), Instant::now());
         let mut led = coordinators_here(&self.node);
         led.retain(Coordinator::is_leader);
         let is_led = |id| led.iter().any(|coordinator| coordinator.raft_group() == id);
@@ -101,7 +109,12 @@ impl Maintenance {
     }
 
     async fn end_silent(&self, coordinator: &Coordinator, epoch: LeaderEpoch) {
-        let known = coordinator.look(sessions);
+        let metadata = self.node.state();
+        let known = coordinator.look(|state| {
+            let mut known = sessions(state);
+            self.suspects.lock().shorten(&mut known, state, &metadata);
+            known
+        });
         let led = CoordinatorEpoch {
             coordinator: coordinator.raft_group(),
             epoch,

@@ -90,11 +90,22 @@ impl JobOwnership {
 
     /// Another process may own the job by now.
     pub fn is_lost(&self) -> bool {
-        let is_renewed = self.state.has_changed().is_ok();
+        !self.is_renewed_within(self.session_timeout)
+    }
+
+    /// Whether the job is owned, and the last successful renewal was requested less than `age` ago.
+    pub fn is_renewed_within(&self, age: Duration) -> bool {
+        let is_renewing = self.state.has_changed().is_ok();
+        let margin = self.session_timeout.saturating_sub(age);
         match *self.state.borrow() {
-            OwnershipState::Owned { until } => !is_renewed || Instant::now() >= until,
-            OwnershipState::Lost => true,
+            OwnershipState::Owned { until } => is_renewing && Instant::now() + margin < until,
+            OwnershipState::Lost => false,
         }
+    }
+
+    /// Renews the ownership early, as a new [`report`](Self::report) does.
+    pub fn renew_soon(&self) {
+        self.report.send_modify(|_| {});
     }
 
     /// Waits until another process may own the job. Also returns when the ownership is released or dropped. The

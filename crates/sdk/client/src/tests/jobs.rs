@@ -191,3 +191,13 @@ async fn job_list_shows_owners() {
     ownership.release().await.unwrap();
     assert_eq!(jobs.list().await.unwrap()[0].owner, None);
 }
+
+#[tokio::test]
+async fn owner_knows_the_age_of_its_renewal_and_can_renew_early() {
+    let cluster = FakeCluster::start(3, 1).await;
+    let ownership = acquire(&cluster, Duration::from_secs(1_800)).await;
+    assert!(ownership.is_renewed_within(TEST_TIMEOUT));
+    assert!(!ownership.is_renewed_within(Duration::ZERO));
+    ownership.renew_soon();
+    until(&cluster, |jobs| jobs.renewed == 1).await;
+}

@@ -58,6 +58,7 @@ async fn search(
             topic: topic.name.to_string(),
             partition: partition.index.get(),
             offset: positions[middle].get(),
+            lists_append_times: false,
         };
         match request.handle(&service, Origin::default()).await?.record {
             Some(_) => unknown.start = middle + 1,
