@@ -25,7 +25,7 @@ pub(crate) struct Offers {
 #[derive(Debug)]
 struct ReadyPartition {
     /// Never empty.
-    messages: BTreeSet<(Offset, MessagePlace)>,
+    messages: BTreeSet<(Offset, Option<i64>, MessagePlace)>,
     /// The turn in which it was last served, or got its first message.
     waits_since: u64,
 }
@@ -35,6 +35,8 @@ pub(crate) struct Offer {
     /// Where the message was published. For a dead letter, this is not its place.
     pub(crate) partition: PartitionIndex,
     pub(crate) offset: Offset,
+    /// When a deferred message became due. It orders those with the same offset.
+    pub(crate) deferred_ms: Option<i64>,
     /// The number of an event that must be saved before the message is leased.
     pub(crate) after_event: Option<u64>,
 }
@@ -105,7 +107,7 @@ impl Offers {
     }
 
     pub(crate) fn first_of(&self, partition: PartitionIndex) -> Option<MessagePlace> {
-        let (_, place) = self.ready.get(&partition)?.messages.first()?;
+        let (_, _, place) = self.ready.get(&partition)?.messages.first()?;
         Some(*place)
     }
 
@@ -114,7 +116,9 @@ impl Offers {
             return;
         };
         if let Some(ready) = self.ready.get_mut(&offer.partition) {
-            ready.messages.remove(&(offer.offset, place));
+            ready
+                .messages
+                .remove(&(offer.offset, offer.deferred_ms, place));
             if ready.messages.is_empty() {
                 self.ready.remove(&offer.partition);
             }
@@ -131,7 +135,9 @@ impl Offers {
             messages: BTreeSet::new(),
             waits_since: self.turns,
         });
-        ready.messages.insert((offer.offset, place));
+        ready
+            .messages
+            .insert((offer.offset, offer.deferred_ms, place));
     }
 }
 
@@ -158,6 +164,7 @@ mod tests {
             Offer {
                 partition,
                 offset,
+                deferred_ms: None,
                 after_event,
             },
         );
