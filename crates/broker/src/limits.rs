@@ -88,6 +88,8 @@ pub(crate) const METADATA_COMMAND_BYTES_MAX: usize = 8 << 20;
 
 /// Maximum length of the name of a worker of a queue, in bytes.
 pub(crate) const QUEUE_WORKER_NAME_BYTES_MAX: usize = 255;
+/// Maximum number of the waiting retries of a queue that one call lists, or starts by their positions.
+pub(crate) const QUEUE_RETRIES_PER_CALL_MAX: usize = 1_000;
 /// Maximum number of members of a share group.
 pub(crate) const SHARE_GROUP_MEMBERS_MAX: usize = 1_000;
 /// Maximum memory of a node for the members of all share groups, in bytes.

@@ -35,7 +35,7 @@ pub use cluster::{ClusterFindingBody, ReplicaBody, StopCheckBody};
 pub use connector_offsets::{OffsetsBody, read_offsets};
 pub use connectors::{ConnectorBody, DiagnosisBody, connector_phase, finding_level};
 pub use groups::GroupLine;
-pub use queues::{LeasesBody, SettlementBody};
+pub use queues::{LeasesBody, RetriesBody, SettlementBody, StartedRetriesBody};
 pub use quotas::{QuotaBody, QuotaUsageBody, QuotasBody};
 pub use replicas::{MoveBody, MovesBody, PlacementChangeBody};
 pub use request_outcomes::RequestOutcomeBody;

@@ -1,6 +1,6 @@
-//! The workers of a queue, and the outcomes of their settlements.
+//! The workers of a queue, the outcomes of their settlements, and its waiting retries.
 
-use flotilla_client::{QueueDescription, Settlement, SettlementOutcome};
+use flotilla_client::{QueueDescription, RetryPage, Settlement, SettlementOutcome};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -44,6 +44,58 @@ pub struct SettlementBody {
     /// What a refusal means.
     #[serde(skip_serializing_if = "Option::is_none")]
     detail: Option<&'static str>,
+}
+
+/// Messages that wait for a backoff or a delay.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct RetriesBody {
+    /// By partition and offset, with redriven dead letters last.
+    retries: Vec<RetryBody>,
+    /// Of all pages.
+    total: u64,
+    /// `after` for the next page. Absent on the last one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = WaitingRetry)]
+struct RetryBody {
+    /// Names the retry in a request to start it.
+    position: String,
+    partition: u32,
+    offset: u64,
+    /// Whether it is a redriven dead letter. The partition and the offset are then those of the dead-letter topic.
+    redriven: bool,
+    /// The attempts that it has used.
+    attempts: u32,
+    due_at: Option<String>,
+    first_attempt_at: Option<String>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub struct StartedRetriesBody {
+    /// How many messages were waiting, and are due now.
+    pub started: u64,
+}
+
+impl From<RetryPage> for RetriesBody {
+    fn from(page: RetryPage) -> Self {
+        let retries = page.retries.into_iter().map(|retry| RetryBody {
+            position: retry.position.to_string(),
+            partition: retry.position.partition.get(),
+            offset: retry.position.offset.get(),
+            redriven: retry.position.is_redriven,
+            attempts: retry.attempts,
+            due_at: retry.due_at.to_rfc_3339(),
+            first_attempt_at: retry.first_attempt_at.to_rfc_3339(),
+        });
+        Self {
+            retries: retries.collect(),
+            total: page.total,
+            next: page.next.map(|position| position.to_string()),
+        }
+    }
 }
 
 impl From<QueueDescription> for LeasesBody {

@@ -162,6 +162,8 @@ fn api() -> OpenApiRouter<HttpState> {
         .routes(routes!(subscriptions::queues::receive))
         .routes(routes!(subscriptions::queues::settle))
         .routes(routes!(subscriptions::queues::leases))
+        .routes(routes!(subscriptions::retries::list))
+        .routes(routes!(subscriptions::retries::start))
         .routes(routes!(owners::set_for_subscription))
         .routes(routes!(owners::set_for_connector))
         .routes(routes!(connectors::list, connectors::create))

@@ -3,6 +3,7 @@
 //! A retry has no task. The message waits in the queue of the backlog, and its due time is part of the progress.
 
 mod delay;
+pub(crate) mod waiting;
 
 use std::time::Duration;
 
@@ -31,6 +32,10 @@ pub(crate) enum Cause {
     Message,
     /// Like `Message`, in a queue. A delay that the worker has chosen replaces the backoff.
     Worker,
+    /// The last attempt was lost together with other messages of its worker, so the message gets another one.
+    SharedWorker,
+    /// Nothing has failed: the worker has deferred the message, or may never have got it.
+    Deferral,
     /// The endpoint has refused all messages for this time, and this many wait for it.
     Endpoint {
         down_for: Duration,
@@ -51,10 +56,11 @@ impl NextStep {
         if !open.is_attempted() {
             open.first_attempt_ms = attempted.started_at.as_millis();
         }
-        open.is_excused = !matches!(cause, Cause::Message | Cause::Worker);
+        open.is_excused = !matches!(cause, Cause::Message | Cause::Worker | Cause::SharedWorker);
         if !open.is_excused {
             open.attempts += 1;
-        } else if attempted.ended.health != Health::Unreachable {
+        } else if attempted.ended.health != Health::Unreachable && !matches!(cause, Cause::Deferral)
+        {
             open.excused = open.excused.saturating_add(1);
         }
         let after = match attempted.ended.verdict {
@@ -68,6 +74,8 @@ impl NextStep {
             }
             Cause::Message => retry_delay(config, open.attempts).max(after.unwrap_or_default()),
             Cause::Worker => after.unwrap_or_else(|| retry_delay(config, open.attempts)),
+            Cause::SharedWorker => retry_delay(config, 1),
+            Cause::Deferral => after.unwrap_or_default(),
             Cause::Endpoint { down_for, waiting } => outage_delay(down_for, waiting, after),
             Cause::Configuration => Duration::ZERO,
         };
@@ -100,19 +108,30 @@ pub(crate) fn schedule(
     backlog.evict_if_full(place);
 }
 
-/// Makes waiting messages due now.
-pub(crate) fn expedite(waiting: Waiting, now: Timestamp, backlog: &mut Backlog, reading: &Reading) {
+/// Makes waiting messages due now, and returns their number.
+pub(crate) fn expedite(
+    waiting: Waiting,
+    now: Timestamp,
+    backlog: &mut Backlog,
+    reading: &Reading,
+) -> usize {
     let at_ms = now.as_millis();
     let places = backlog.ledger().waiting(waiting, at_ms);
     if places.is_empty() {
-        return;
+        return 0;
     }
     let event = Event::Expedite { waiting, at_ms };
     backlog.progress_mut().change(event);
-    for place in places {
-        // The others get their time from the ledger when they are queued.
-        if backlog.queue().is_scheduled(place) {
-            reading.requeue(place, at_ms, backlog);
-        }
+    for place in &places {
+        move_forward(*place, at_ms, backlog, reading);
+    }
+    places.len()
+}
+
+fn move_forward(place: MessagePlace, due_ms: i64, backlog: &mut Backlog, reading: &Reading) {
+    // The others get their time from the ledger when they are queued.
+    let queue = backlog.queue();
+    if queue.is_scheduled(place) || (queue.is_blocked(place) && !queue.is_withheld(place)) {
+        reading.requeue(place, due_ms, backlog);
     }
 }

@@ -1,6 +1,7 @@
 //! `/v1/subscriptions`: create, list, describe, change, pause, resume, redrive, delete.
 
 pub(super) mod queues;
+pub(super) mod retries;
 pub(super) mod rewind;
 
 use std::collections::BTreeMap;

@@ -40,7 +40,7 @@ pub(crate) struct ReceiveQuery {
     max_bytes: Option<u32>,
     /// Time to wait for the first message, with its unit, from `0s` to `30s`. By default `20s`.
     wait: Option<String>,
-    /// Name of the worker in the console, in traces and in dead letters. By default the principal.
+    /// Name of the worker in the console, in traces and in dead letters. By default the principal. Give each process its own.
     #[param(max_length = 255)]
     worker: Option<String>,
 }
@@ -61,6 +61,17 @@ pub(crate) struct SettlementsBody {
     /// Receipts of leases that start again, for up to 12 hours in all.
     #[schema(value_type = Option<Vec<String>>)]
     renew: List<String>,
+    /// Messages that come again without having used an attempt.
+    #[schema(value_type = Option<Vec<DeferralBody>>)]
+    defer: List<FromObject<DeferralBody>>,
+}
+
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct DeferralBody {
+    receipt: String,
+    /// Time until the message comes again, with its unit, from `0s` to `7d`. By default `0s`.
+    delay: Option<String>,
 }
 
 #[derive(Debug, Deserialize, ToSchema)]
@@ -102,6 +113,9 @@ struct LeasedMessageBody {
     id: String,
     #[schema(minimum = 1)]
     attempt: u32,
+    /// Present if the message may have crashed a worker, and this is its last attempt. Run no other message beside it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    alone: Option<bool>,
     topic: String,
     partition: u32,
     offset: u64,
@@ -124,8 +138,10 @@ struct LeasedMessageBody {
 
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct SettledBody {
-    /// In the order `accept`, `release`, `reject`, `renew`.
+    /// In the order `accept`, `release`, `reject`, `renew`, `defer`.
     settlements: Vec<SettlementBody>,
+    /// How long renewed leases last.
+    lease_ms: u64,
 }
 
 /// Receive messages from a queue.
@@ -197,7 +213,7 @@ pub(crate) async fn receive(
         .into_response())
 }
 
-/// Accept, release, reject or renew leased messages.
+/// Accept, release, reject, renew or defer leased messages.
 ///
 /// The response is sent when the outcomes and the dead letters are stored. The request can be repeated after any error.
 #[utoipa::path(
@@ -218,10 +234,10 @@ pub(crate) async fn settle(
     InBody(body): InBody<SettlementsBody>,
 ) -> Result<(StatusCode, Json<SettledBody>), Problem> {
     let settlements = body.read()?;
-    let outcomes = caller
+    let (outcomes, lease) = caller
         .client
         .queue(work_name(&name)?)
-        .settle(&settlements)
+        .settle_with_lease(&settlements)
         .await?;
     let status = if are_successes(&outcomes) {
         StatusCode::OK
@@ -229,7 +245,14 @@ pub(crate) async fn settle(
         StatusCode::MULTI_STATUS
     };
     let settlements = SettlementBody::list(&settlements, &outcomes);
-    Ok((status, Json(SettledBody { settlements })))
+    let lease_ms = lease.as_millis().try_into().unwrap_or(u64::MAX);
+    Ok((
+        status,
+        Json(SettledBody {
+            settlements,
+            lease_ms,
+        }),
+    ))
 }
 
 /// List the workers of a queue, and the messages that they hold.
@@ -289,6 +312,10 @@ impl SettlementsBody {
         });
         settlements.extend(rejections);
         settlements.extend(items(self.renew).map(|receipt| Settlement::renew(&receipt)));
+        for FromObject(body) in items(self.defer) {
+            let delay = read_duration("delay", body.delay.as_deref().unwrap_or("0s"))?;
+            settlements.push(Settlement::defer(&body.receipt).after(delay));
+        }
         Ok(settlements)
     }
 }
@@ -302,6 +329,7 @@ impl From<LeasedMessage> for LeasedMessageBody {
             receipt: message.receipt,
             id: message.id,
             attempt: message.attempt,
+            alone: message.is_alone.then_some(true),
             topic: record.topic.to_string(),
             partition: record.partition.get(),
             offset: record.offset.get(),
