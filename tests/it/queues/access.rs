@@ -129,6 +129,8 @@ async fn workers_need_the_queue_and_its_topic_at_each_call() {
     let refused = waiting.await.unwrap().unwrap_err();
     assert_eq!(refused.code(), ErrorCode::PermissionDenied);
     assert!(!refused.is_definite(), "its renewal was applied");
+    let queue = operator.queue(work("work"));
+    Worker { queue }.expect([("b1", 1)]).await;
 
     phase("an open share session loses its rights too");
     change(&[], &["key:second consume topic:jobs"]).await;

@@ -17,7 +17,7 @@ pub use append::{
     Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, Appending,
     PendingAppend,
 };
-pub use queues::{Demand, LocalQueues, QueueCall, QueueCalls, QueueReply};
+pub use queues::{Demand, LocalQueues, QueueCall, QueueCalls, QueueFormat, QueueReply};
 pub use read::{LogOffsets, PartitionReader, ReadIsolation, ReadLimits, ReadResult, ReadTarget};
 
 /// The broker of this process.

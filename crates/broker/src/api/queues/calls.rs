@@ -74,10 +74,12 @@ impl LocalCall for v1::ReceiveRequest {
         service: &QueueService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
+        require_support(service, &self.settlements).await?;
         if self.max_bytes == 0 {
             self.max_bytes = FETCH_BYTES_DEFAULT as u32;
         }
         if self.worker.is_empty() {
+            self.shares_name = true;
             let caller = origin
                 .payer()
                 .map_or_else(|| origin.caller(), |payer| &payer.principal);
@@ -99,12 +101,19 @@ impl OwnerCall for v1::ReceiveRequest {
         &self.queue
     }
 
-    fn has_settlements(&self) -> bool {
+    fn has_changes(&self) -> bool {
         !self.settlements.is_empty()
     }
 
     fn wait(&self) -> Duration {
         Duration::from_millis(self.max_wait_ms.into())
+    }
+
+    fn assign_id(&mut self, origin: &Origin) -> Option<u64> {
+        if !origin.is_node() || self.call_id == 0 {
+            self.call_id = rand::random();
+        }
+        Some(self.call_id)
     }
 
     fn note_waited(&mut self, waited: Duration) {
@@ -114,7 +123,10 @@ impl OwnerCall for v1::ReceiveRequest {
     async fn handle_here(self, queue: &LocalQueue) -> Result<Self::Response, ApiError> {
         let demand = Demand {
             deadline: Instant::now() + self.wait(),
+            call_id: self.call_id,
             worker: self.worker.into(),
+            is_named: !self.shares_name,
+            one_batch: self.one_batch,
             messages_max: self.max_messages.max(1) as usize,
             bytes_max: self.max_bytes as usize,
             wants_original: self.original,
@@ -224,6 +236,7 @@ impl LocalCall for v1::SettleRequest {
         service: &QueueService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
+        require_support(service, &self.settlements).await?;
         at_owner(service, &self, &origin).await
     }
 }
@@ -235,7 +248,7 @@ impl OwnerCall for v1::SettleRequest {
         &self.queue
     }
 
-    fn has_settlements(&self) -> bool {
+    fn has_changes(&self) -> bool {
         !self.settlements.is_empty()
     }
 
@@ -282,6 +295,19 @@ impl OwnerCall for v1::DescribeQueueRequest {
     }
 }
 
+async fn require_support(
+    service: &QueueService,
+    settlements: &[v1::Settlement],
+) -> Result<(), ApiError> {
+    if settlements
+        .iter()
+        .any(|settlement| settlement.action() == Action::Defer)
+    {
+        service.require_upgrade("deferrals").await?;
+    }
+    Ok(())
+}
+
 fn check_settlements(settlements: &[v1::Settlement]) -> Result<(), ApiError> {
     at_most(
         "the number of settlements",
@@ -292,20 +318,24 @@ fn check_settlements(settlements: &[v1::Settlement]) -> Result<(), ApiError> {
         match (settlement.action(), settlement.delay_ms) {
             (Action::Unspecified, _) => {
                 return Err(errors::invalid(
-                    "a settlement needs an action: accept, release, reject or renew",
+                    "a settlement needs an action: accept, release, reject, renew or defer",
                 ));
             }
-            (Action::Release, Some(delay_ms)) => {
+            (Action::Release | Action::Defer, Some(delay_ms)) => {
                 at_most("the delay in milliseconds", delay_ms, RETRY_DELAY_MS_MAX)?
             }
-            (_, Some(_)) => return Err(errors::invalid("only a release can have a delay")),
+            (_, Some(_)) => {
+                return Err(errors::invalid(
+                    "only a release or a deferral can have a delay",
+                ));
+            }
             (_, None) => {}
         }
     }
     Ok(())
 }
 
-fn at_most<T: PartialOrd + std::fmt::Display + Copy>(
+pub(super) fn at_most<T: PartialOrd + std::fmt::Display + Copy>(
     what: &str,
     value: T,
     max: T,

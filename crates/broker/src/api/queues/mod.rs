@@ -7,8 +7,11 @@
 //! A queue is a subscription, so [`subscriptions`](super::subscriptions) has its configuration and its state.
 
 mod calls;
+mod cancel;
 mod owners;
+mod retries;
 mod route;
 mod service;
+mod watch;
 
 pub(crate) use service::QueueService;

@@ -10,6 +10,7 @@ use flotilla_types::{ErrorCode, NodeId, WorkName};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::cancel::PendingLeases;
 use super::owners::SEARCH_INTERVAL;
 use super::service::QueueService;
 use crate::core::call::Call;
@@ -17,7 +18,7 @@ use crate::core::node::shutting_down;
 use crate::core::origin::Origin;
 use crate::core::peers::call_peer;
 
-const RETRY_DELAY: Duration = SEARCH_INTERVAL
+pub(super) const RETRY_DELAY: Duration = SEARCH_INTERVAL
     .checked_div(2)
     .expect("invariant: the divisor is not 0");
 
@@ -29,14 +30,19 @@ pub(super) trait OwnerCall:
 
     fn queue(&self) -> &str;
 
-    /// If so, an error is definite only if no attempt can have stored them.
-    fn has_settlements(&self) -> bool {
+    /// Whether it has settlements or other changes. If so, an error is definite only if no attempt can have stored them.
+    fn has_changes(&self) -> bool {
         false
     }
 
     /// How long the call may wait for messages.
     fn wait(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// Called before each attempt. Returns the id by which its leases can be canceled, if it leases messages.
+    fn assign_id(&mut self, _origin: &Origin) -> Option<u64> {
+        None
     }
 
     /// Called before a repetition, with the time that the call has already taken.
@@ -78,14 +84,14 @@ pub(super) async fn at_owner<C: OwnerCall>(
     let mut may_be_stored = false;
     match repeat(service, &name, call, origin, &mut may_be_stored).await {
         Err(error) if may_be_stored && error.code.is_definite() => {
-            let message = format!("the settlements may have been stored, but then: {error}");
+            let message = format!("the changes may have been stored, but then: {error}");
             Err(ApiError::new(ErrorCode::ResultUnknown, message))
         }
         result => result,
     }
 }
 
-/// Returns the result of the last attempt. Sets `may_be_stored` if any attempt may have stored settlements.
+/// Returns the result of the last attempt. Sets `may_be_stored` if any attempt may have stored changes.
 async fn repeat<C: OwnerCall>(
     service: &QueueService,
     name: &WorkName,
@@ -100,17 +106,18 @@ async fn repeat<C: OwnerCall>(
         service.allow(name, C::ACTION, origin).await?;
         let mut remaining = call.clone();
         remaining.note_waited(waited);
+        let mut leases = PendingLeases::new(service, name, remaining.assign_id(origin));
         let attempted = tokio::select! {
             biased;
-            attempted = timeout_at(deadline, attempt(service, name, remaining, origin, deadline)) => attempted,
+            attempted = timeout_at(deadline, attempt(service, name, remaining, origin, deadline, &mut leases)) => attempted,
             () = service.node.stop.cancelled() => {
-                *may_be_stored |= call.has_settlements();
+                *may_be_stored |= call.has_changes();
                 return Err(shutting_down());
             }
         };
         let result = attempted.unwrap_or_else(|_| Err(not_in_time(name)));
         let is_refused = result.as_ref().is_err_and(|error| error.code.is_definite());
-        *may_be_stored |= call.has_settlements() && !is_refused;
+        *may_be_stored |= call.has_changes() && !is_refused;
         match result {
             // The node that has forwarded a call repeats it itself.
             Err(error)
@@ -118,41 +125,49 @@ async fn repeat<C: OwnerCall>(
                     && !origin.is_node()
                     && Instant::now() + RETRY_DELAY < deadline =>
             {
+                drop(leases);
                 sleep(RETRY_DELAY).await;
                 waited = began.elapsed();
             }
-            // A right can be revoked while the call waits. Its leases then expire.
-            Ok(response) if !call.wait().is_zero() => {
-                service.allow(name, C::ACTION, origin).await?;
+            Ok(response) => {
+                // A right can be revoked while the call waits.
+                if !call.wait().is_zero() {
+                    service.allow(name, C::ACTION, origin).await?;
+                }
+                leases.disarm();
                 return Ok(response);
             }
-            result => return result,
+            Err(error) => return Err(error),
         }
     }
 }
 
-async fn attempt<C: OwnerCall>(
+pub(super) async fn attempt<C: OwnerCall>(
     service: &QueueService,
     name: &WorkName,
     call: C,
     origin: &Origin,
     deadline: Instant,
+    leases: &mut PendingLeases<'_>,
 ) -> Result<C::Response, ApiError> {
     let node = &service.node;
-    let lost = if call.has_settlements() {
-        lost_during_settlement
+    let lost = if call.has_changes() {
+        lost_during_change
     } else {
         no_owner
     };
     if let Some(calls) = service.local.sender(name) {
         let name = name.clone();
-        return call.handle_here(&LocalQueue { name, calls, lost }).await;
+        leases.arm();
+        let handled = call.handle_here(&LocalQueue { name, calls, lost }).await;
+        return handled.inspect_err(|_| leases.disarm());
     }
     if origin.is_node() {
         return Err(no_owner(name));
     }
     let owner = service.owners.find(node, name).await;
     let owner = owner.ok_or_else(|| no_owner(name))?;
+    leases.arm();
     let forwarded = tokio::select! {
         biased;
         forwarded = forward(service, owner, call, origin, deadline) => forwarded,
@@ -178,16 +193,16 @@ async fn forward<C: OwnerCall>(
     let peers = &service.node.peers;
     let channel = peers.channel(owner).await?;
     let timeout = deadline.saturating_duration_since(Instant::now());
-    let has_settlements = call.has_settlements();
+    let has_changes = call.has_changes();
     service.node.meters.forwarded.increment(1);
     match call_peer(channel, origin.forward(call, peers.cluster(), timeout)).await {
         Ok(response) => Ok(response.into_inner()),
-        Err(status) if has_settlements => Err(peers.failed(owner, &status)),
+        Err(status) if has_changes => Err(peers.failed(owner, &status)),
         Err(status) => Err(peers.failed_to_read(owner, &status)),
     }
 }
 
-fn has_moved(error: &ApiError) -> bool {
+pub(super) fn has_moved(error: &ApiError) -> bool {
     matches!(
         error.code,
         ErrorCode::LeaderNotAvailable | ErrorCode::ResultUnknown | ErrorCode::ShuttingDown
@@ -201,16 +216,16 @@ fn no_owner(queue: &WorkName) -> ApiError {
     ApiError::new(ErrorCode::LeaderNotAvailable, message)
 }
 
-fn lost_during_settlement(queue: &WorkName) -> ApiError {
+fn lost_during_change(queue: &WorkName) -> ApiError {
     let message = format!(
-        "the node that delivered queue {queue} has lost it, and may have stored the settlements: repeat the call"
+        "the node that delivered queue {queue} has lost it, and may have stored the changes: repeat the call"
     );
     ApiError::new(ErrorCode::ResultUnknown, message)
 }
 
 fn not_in_time(queue: &WorkName) -> ApiError {
     let message = format!(
-        "queue {queue} has not responded in time, and may still store the settlements: repeat the call. \
+        "queue {queue} has not responded in time, and may still store the changes: repeat the call. \
          `flotilla subscription describe {queue}` shows what it waits for"
     );
     ApiError::new(ErrorCode::Timeout, message)

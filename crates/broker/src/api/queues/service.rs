@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use flotilla_local::LocalQueues;
+use flotilla_local::{LocalQueues, QueueFormat};
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::Work;
-use flotilla_types::WorkName;
+use flotilla_state::metadata::{FormatLevel, MetadataState, Work};
+use flotilla_types::{ErrorCode, WorkName};
+use tokio::sync::watch;
 
 use super::owners::Owners;
 use crate::api::stored_work::{is_queue, share_group_of, topic_of};
@@ -16,19 +17,33 @@ use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
+/// Saved leases, deferrals and the calls for retries need this level.
+const SAVED_LEASES_LEVEL: FormatLevel = FormatLevel::new(4);
+
+/// Clones share the state.
+#[derive(Clone)]
 pub(crate) struct QueueService {
     pub(super) node: Arc<Node>,
     pub(crate) local: LocalQueues,
-    pub(super) owners: Owners,
+    pub(super) owners: Arc<Owners>,
 }
+
+#[derive(Debug)]
+struct ClusterFormat(watch::Receiver<Arc<MetadataState>>);
 
 impl QueueService {
     pub(crate) fn new(node: Arc<Node>) -> Self {
         Self {
+            local: LocalQueues::new(Arc::new(ClusterFormat(node.watch_state()))),
             node,
-            local: LocalQueues::default(),
-            owners: Owners::default(),
+            owners: Arc::default(),
         }
+    }
+
+    /// Refuses a feature that a node of 0.3.0 would not understand, with an error that clients do not retry.
+    pub(super) async fn require_upgrade(&self, feature: &str) -> Result<(), ApiError> {
+        let required = self.node.require_level(SAVED_LEASES_LEVEL, feature).await;
+        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
     }
 
     /// Fails unless the queue exists, and the caller may perform the action on it.
@@ -64,6 +79,12 @@ impl QueueService {
             node.allow(origin, action, Resource::Topic(topic_of(work)))?;
         }
         require_queue(name, work)
+    }
+}
+
+impl QueueFormat for ClusterFormat {
+    fn has_saved_leases(&self) -> bool {
+        self.0.borrow().format_level() >= SAVED_LEASES_LEVEL
     }
 }
 
