@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_client::SettlementOutcome::{AlreadyFinished, Stale};
+use flotilla_client::SettlementOutcome::AlreadyFinished;
 use flotilla_client::admin::SubscriptionPhase;
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
@@ -12,7 +12,7 @@ use crate::push::delivery::{start_cluster, work};
 use crate::support::topics::{create, name};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leases_survive_a_restart_and_settlements_survive_a_kill() {
+async fn leases_and_settlements_survive_a_restart_and_a_kill() {
     let mut cluster = start_cluster(3).await;
     let client = cluster.client().await;
     create(&client, &name("jobs"), 2, 3).await;
@@ -32,7 +32,7 @@ async fn leases_survive_a_restart_and_settlements_survive_a_kill() {
     cluster.node_mut(first).start();
     cluster.wait_ready().await;
 
-    phase("a kill repeats only what was not settled");
+    phase("a kill repeats nothing");
     let second = worker.queue.describe().await.unwrap().node;
     assert_ne!(second, first);
     let settlements = [c1.accept(), d1.release().after(Duration::from_secs(3_600))];
@@ -53,11 +53,25 @@ async fn leases_survive_a_restart_and_settlements_survive_a_kill() {
     })
     .await;
     assert_eq!(state.lag_messages, 4, "its first report has the lag");
-    let [again, _] = worker.expect([("a2", 1), ("b1", 1)]).await;
-    assert_eq!(again.id, a2.id);
-    assert_eq!(worker.try_settle(a2.accept()).await, Stale);
-    assert_eq!(worker.try_settle(c1.accept()).await, AlreadyFinished);
     worker.expect_none().await;
-    worker.settle(again.accept()).await;
+    assert_eq!(worker.try_settle(c1.accept()).await, AlreadyFinished);
+    worker.settle(b1.renew()).await;
+    worker.settle(a2.accept()).await;
     worker.expect([("a3", 1)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lease_that_nobody_claims_after_a_kill_uses_no_attempt() {
+    let mut cluster = start_cluster(1).await;
+    let client = cluster.client().await;
+    create(&client, &name("jobs"), 1, 1).await;
+    publish_jobs(&client, &["a1"]).await;
+    let config = [("attempt_timeout_ms", "2s"), ("max_attempts", "1")];
+    let worker = Worker::of_new_queue(&client, "work", &config).await;
+    let node = worker.queue.describe().await.unwrap().node;
+    worker.expect([("a1", 1)]).await;
+    cluster.node_mut(node).kill();
+    cluster.node_mut(node).start();
+    cluster.wait_ready().await;
+    worker.expect([("a1", 1)]).await;
 }

@@ -143,6 +143,7 @@ async fn a_lease_expires_unless_it_is_renewed() {
         header(&letter, "dead-letter-reason").unwrap(),
         "the lease of tester has expired"
     );
+    assert_eq!(worker.try_settle(again.accept()).await, Stale);
 
     phase("a paused queue says so");
     admin

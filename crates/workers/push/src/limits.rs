@@ -15,3 +15,7 @@ pub(crate) const QUEUE_RECEIVERS_MAX: usize = 1_000;
 pub(crate) const QUEUE_LEASED_BYTES_MAX: usize = 128 << 20;
 /// Maximum time for which renewals keep a message of a queue leased, in milliseconds.
 pub(crate) const QUEUE_LEASE_MS_MAX: u64 = 12 * 60 * 60 * 1_000;
+/// Maximum number of attempts beyond `max_attempts`, for a message of a queue whose last attempt was lost together with others.
+pub(crate) const QUEUE_EXTRA_ATTEMPTS_MAX: u32 = 5;
+/// Maximum size of the messages of a queue whose expired leases can still be accepted, in bytes. The oldest are forgotten.
+pub(crate) const QUEUE_EXPIRED_BYTES_MAX: usize = 32 << 20;

@@ -1,7 +1,6 @@
-//! Holds back the responses to settlements until their outcomes are saved.
+//! Holds back the responses to settlements and other changes until their outcomes are saved.
 
 use flotilla_local::QueueReply;
-use flotilla_protocol::v1;
 use flotilla_types::Defect;
 
 use crate::backlog::{Backlog, Operation};
@@ -12,26 +11,41 @@ pub(crate) struct Confirmations {
 }
 
 struct Confirmation {
-    response: v1::SettleResponse,
-    reply: QueueReply<v1::SettleResponse>,
+    response: Box<dyn PendingResponse>,
     /// The dead letters that are still being written.
     letters: Vec<Operation>,
     /// The number of the latest event on which the response depends.
     event: u64,
 }
 
+trait PendingResponse: Send + Sync {
+    fn is_closed(&self) -> bool;
+    fn send(self: Box<Self>);
+}
+
+impl<T: Send + Sync> PendingResponse for (QueueReply<T>, T) {
+    fn is_closed(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    fn send(self: Box<Self>) {
+        let (reply, response) = *self;
+        // Fails if the caller has gone.
+        let _ = reply.send(Ok(response));
+    }
+}
+
 impl Confirmations {
     /// The response depends on all events so far: a repeated settlement reports what an earlier one has done.
-    pub(crate) fn add(
+    pub(crate) fn add<T: Send + Sync + 'static>(
         &mut self,
-        response: v1::SettleResponse,
-        reply: QueueReply<v1::SettleResponse>,
+        response: T,
+        reply: QueueReply<T>,
         letters: Vec<Operation>,
         backlog: &Backlog,
     ) {
         self.waiting.push(Confirmation {
-            response,
-            reply,
+            response: Box::new((reply, response)),
             letters,
             event: backlog.progress().noted(),
         });
@@ -40,11 +54,10 @@ impl Confirmations {
     /// Sends the responses that wait for nothing more, and drops those whose workers have gone.
     pub(crate) fn send_saved(&mut self, backlog: &Backlog) {
         let ready = self.waiting.extract_if(.., |confirmation| {
-            confirmation.reply.is_closed() || confirmation.is_saved(backlog)
+            confirmation.response.is_closed() || confirmation.is_saved(backlog)
         });
         for confirmation in ready {
-            // Fails if the worker has gone.
-            let _ = confirmation.reply.send(Ok(confirmation.response));
+            confirmation.response.send();
         }
     }
 }

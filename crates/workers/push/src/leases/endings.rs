@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
-use flotilla_client::Timestamp;
 use flotilla_types::Defect;
 
-use super::table::Lease;
+use super::lease::Lease;
+use super::terms::Terms;
 use crate::attempted::Attempted;
 use crate::endpoint::{Ended, Health, Verdict};
 use crate::limits::RESPONSE_EXCERPT_BYTES_MAX;
+use crate::progress::{FailedLease, OpenMessage};
+use crate::retries::Cause;
 
+#[derive(Clone, Copy)]
 pub(super) enum Ending<'a> {
     Accepted,
     Released {
@@ -19,35 +22,46 @@ pub(super) enum Ending<'a> {
     Rejected {
         reason: &'a str,
     },
-    Expired,
+    Deferred {
+        delay: Option<Duration>,
+    },
+    Abandoned {
+        cause: Cause,
+        reason: &'a str,
+    },
+    Expired {
+        cause: Cause,
+    },
+}
+
+pub(crate) struct EndedLease {
+    pub(crate) attempted: Attempted,
+    pub(crate) cause: Cause,
+    failed: Option<FailedLease>,
 }
 
 impl Ending<'_> {
-    pub(super) fn of(self, lease: Lease, now: Timestamp) -> Attempted {
-        let worker = &lease.worker;
-        let (verdict, detail) = match self {
-            Self::Accepted => (Verdict::Done, String::new()),
-            Self::Released { delay, reason } => (
-                Verdict::Retry { after: delay },
-                explain("released", worker, reason),
-            ),
-            Self::Rejected { reason } => (Verdict::DeadLetter, explain("rejected", worker, reason)),
-            Self::Expired if Defect::DropExpired.is_planted() => (Verdict::Done, String::new()),
-            Self::Expired => (
-                Verdict::Retry { after: None },
-                format!("the lease of {worker} has expired"),
-            ),
+    pub(super) fn of(self, lease: Lease, terms: Terms) -> EndedLease {
+        let (verdict, detail) = self.verdict(&lease.worker);
+        let (cause, is_lost) = match self {
+            Self::Abandoned { cause, .. } | Self::Expired { cause } => (cause, true),
+            Self::Deferred { .. } => (Cause::Deferral, false),
+            Self::Accepted | Self::Released { .. } | Self::Rejected { .. } => {
+                (Cause::Worker, false)
+            }
         };
         let health = if verdict == Verdict::Done {
             Health::Accepts
         } else {
             Health::Refuses
         };
-        Attempted {
+        let batch_size = lease.grant.batch_size;
+        let is_stored = terms.can_save && !matches!(cause, Cause::Deferral);
+        let attempted = Attempted {
             operation: lease.operation,
-            attempt: lease.attempt,
+            attempt: lease.grant.attempt,
             started_at: lease.leased_at,
-            duration: age(&lease, now),
+            duration: lease.age(terms.clock),
             message: lease.message,
             ended: Ended {
                 verdict,
@@ -56,14 +70,41 @@ impl Ending<'_> {
                 detail,
             },
             corrections: 0,
+        };
+        EndedLease {
+            attempted,
+            cause,
+            failed: is_stored.then_some(FailedLease {
+                batch_size,
+                is_lost,
+            }),
+        }
+    }
+
+    fn verdict(self, worker: &str) -> (Verdict, String) {
+        let retry = |after| Verdict::Retry { after };
+        match self {
+            Self::Accepted => (Verdict::Done, String::new()),
+            Self::Released { delay, reason } => (retry(delay), explain("released", worker, reason)),
+            Self::Rejected { reason } => (Verdict::DeadLetter, explain("rejected", worker, reason)),
+            Self::Deferred { delay } => (retry(delay), explain("deferred", worker, "")),
+            Self::Abandoned { reason, .. } => (retry(None), explain("released", worker, reason)),
+            Self::Expired { .. } if Defect::DropExpired.is_planted() => {
+                (Verdict::Done, String::new())
+            }
+            Self::Expired { .. } => (retry(None), format!("the lease of {worker} has expired")),
         }
     }
 }
 
-/// For how long the message has been leased.
-pub(super) fn age(lease: &Lease, now: Timestamp) -> Duration {
-    let age_ms = now.as_millis().saturating_sub(lease.leased_at.as_millis());
-    Duration::from_millis(age_ms.try_into().unwrap_or_default())
+impl EndedLease {
+    /// Adds what the next lease of the message needs to know about this one.
+    pub(crate) fn note_in(&self, open: OpenMessage) -> OpenMessage {
+        OpenMessage {
+            failed_lease: self.failed.or(open.failed_lease),
+            ..open
+        }
+    }
 }
 
 fn explain(action: &str, worker: &str, reason: &str) -> String {

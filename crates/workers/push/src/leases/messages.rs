@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use flotilla_client::{ConsumerRecord, NodeId, Timestamp};
 use flotilla_local::Demand;
 use flotilla_protocol::v1;
-use tokio::time::Instant;
 
+use super::lease::Lease;
 use super::receivers::Receivers;
-use super::table::{Lease, LeaseTable};
+use super::table::LeaseTable;
 use crate::backlog::Message;
 use crate::endpoint::position_id;
 use crate::progress::{Ledger, Origin};
-use crate::throttle::later;
 
 const DESCRIBED_LEASES_MAX: usize = 200;
 const DESCRIBED_WORKERS_MAX: usize = 1_000;
@@ -30,8 +29,9 @@ pub(super) fn leased_message(lease: &Lease, demand: &Demand, receipt: String) ->
     let record = record_for(&lease.message, demand);
     v1::LeasedMessage {
         receipt,
+        alone: lease.grant.is_alone,
         id: position_id(record, lease.message.id_suffix),
-        attempt: lease.attempt,
+        attempt: lease.grant.attempt,
         topic: record.topic.as_str().to_owned(),
         partition: record.partition.get(),
         offset: record.offset.get(),
@@ -76,19 +76,14 @@ pub(super) fn description(
     }
 }
 
-/// The end of a lease in the time of the cluster, if that is `now`.
-pub(super) fn expires_at(lease: &Lease, now: Timestamp) -> Timestamp {
-    later(now, lease.expires.saturating_duration_since(Instant::now()))
-}
-
 fn queue_lease(lease: &Lease, now: Timestamp) -> v1::QueueLease {
     v1::QueueLease {
         partition: lease.message.record.partition.get(),
         offset: lease.message.record.offset.get(),
-        attempt: lease.attempt,
+        attempt: lease.grant.attempt,
         worker: lease.worker.to_string(),
         leased_at_ms: lease.leased_at.as_millis(),
-        expires_at_ms: expires_at(lease, now).as_millis(),
+        expires_at_ms: lease.expires_at(now).as_millis(),
     }
 }
 

@@ -5,55 +5,72 @@
 //!   calls ──► receivers ─┘      ▲ renewed
 //! ```
 //!
-//! Leases are in memory, so the next owner after a crash offers their messages again. Only an orderly move saves them.
+//! This module connects the calls with the parts: `batch` and `blame` choose messages, and `holdings` has the leases.
 
+mod batch;
+mod blame;
 mod confirmations;
 mod endings;
 mod handover;
+mod holdings;
+mod lease;
+mod leased_records;
+mod members;
 mod messages;
 mod meters;
+mod outbox;
 mod receipt;
 mod receivers;
 mod table;
+mod terms;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_client::{JobOwnership, NodeId, SubscriptionConfig, Timestamp};
+use flotilla_client::{JobOwnership, NodeId, Timestamp};
 use flotilla_local::{Demand, QueueCall, QueueCalls, QueueReply};
 use flotilla_net::memory::budget;
+use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::limits::QUEUE_LEASES_MAX;
-use flotilla_protocol::v1::settlement::Action;
 use flotilla_protocol::v1::{self, SettlementOutcome};
 use flotilla_types::WorkName;
+use flotilla_types::limits::QUEUE_TAKEOVER_MS;
 use tokio::time::Instant;
 
+use self::batch::Room;
 pub(crate) use self::confirmations::Confirmations;
-use self::endings::Ending;
-use self::handover::{Inherited, LeasedRecords};
+pub(crate) use self::endings::EndedLease;
+use self::handover::Inherited;
+use self::holdings::Holdings;
+pub(crate) use self::holdings::Settled;
+use self::lease::Lease;
+use self::leased_records::LeasedRecords;
 use self::meters::Meters;
 pub(crate) use self::meters::describe_metrics;
+use self::outbox::{HOLD_MAX, Outbox, Outgoing};
 use self::receipt::{Receipt, Receipts};
 use self::receivers::{Receiver, Receivers};
-use self::table::{Lease, LeaseTable};
-use crate::attempted::Attempted;
-use crate::backlog::{Backlog, Message, Operation, payload_bytes};
+pub(crate) use self::terms::Terms;
+use crate::backlog::{Backlog, Message};
 use crate::context::Context;
-use crate::limits::{QUEUE_LEASE_MS_MAX, QUEUE_LEASED_BYTES_MAX};
+use crate::limits::QUEUE_LEASED_BYTES_MAX;
 use crate::pace::Pace;
-use crate::progress::{Event, HandedLease, MessagePlace};
+use crate::progress::{Event, Ledger, MessagePlace};
 use crate::reading::Reading;
+use crate::select::select;
+use crate::settings::Settings;
 
-/// Longer names of workers are cut in a handover, so that all leases fit into one record.
-const HANDED_NAME_BYTES_MAX: usize = 64;
+/// How often calls that wait check whether the ownership is confirmed again.
+const OWNERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) struct Leases {
     node: NodeId,
     ownership: Arc<JobOwnership>,
     calls: QueueCalls,
     receipts: Receipts,
-    table: LeaseTable,
+    holdings: Holdings,
+    outbox: Outbox,
+    max_in_flight: Option<u32>,
     receivers: Receivers,
     inherited: Inherited,
     pace: Pace,
@@ -68,37 +85,13 @@ pub(crate) enum LeaseEvent {
     Inherited(LeasedRecords),
 }
 
-/// What a settlement has done.
-pub(crate) enum Settled {
-    /// It has ended this attempt.
-    Ended(Attempted),
-    /// It has changed nothing, because the message is finished as soon as this operation has written its dead letter.
-    AfterLetter(Operation),
-    /// It has ended no attempt.
-    With(SettlementOutcome),
-}
-
-/// The time, and the configuration at that time.
-#[derive(Clone, Copy)]
-pub(crate) struct Terms<'a> {
-    pub(crate) config: &'a SubscriptionConfig,
-    pub(crate) now: Instant,
-    pub(crate) clock: Timestamp,
-}
-
-impl Terms<'_> {
-    pub(crate) fn lease_ms(self) -> u32 {
-        u32::try_from(self.config.attempt_timeout.as_millis()).unwrap_or(u32::MAX)
-    }
-}
-
 impl Leases {
     pub(crate) fn take_over(
         node: NodeId,
         ownership: Arc<JobOwnership>,
         calls: QueueCalls,
         (queue, created_at): (&WorkName, Timestamp),
-        handed: BTreeMap<MessagePlace, HandedLease>,
+        ledger: &Ledger,
     ) -> Self {
         let now = Instant::now();
         Self {
@@ -106,32 +99,52 @@ impl Leases {
             ownership,
             calls,
             receipts: Receipts::new(queue, created_at),
-            table: LeaseTable::default(),
+            holdings: Holdings::new(now),
+            outbox: Outbox::default(),
+            max_in_flight: None,
             receivers: Receivers::default(),
-            inherited: Inherited::new(handed),
+            inherited: Inherited::new(ledger),
             pace: Pace::new(now),
             called_at: now,
             meters: Meters::new(queue),
         }
     }
 
+    pub(crate) fn terms(&self, settings: &Settings, context: &Context) -> Terms {
+        Terms::new(settings, context, self.calls.format())
+    }
+
     pub(crate) fn count(&self) -> usize {
-        self.table.count()
+        self.holdings.held().count()
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.table.bytes()
+        self.holdings.held().bytes()
     }
 
     /// Whether no further message can be leased.
     pub(crate) fn is_full(&self) -> bool {
-        let is_short = budget().subscriptions.is_short();
-        let bytes_max = QUEUE_LEASED_BYTES_MAX / if is_short { 4 } else { 1 };
-        self.table.count() >= QUEUE_LEASES_MAX || self.table.bytes() >= bytes_max
+        self.room().is_used_up()
+    }
+
+    /// The maximum number of leases.
+    pub(crate) fn count_max(&self) -> usize {
+        self.max_in_flight
+            .map_or(QUEUE_LEASES_MAX, |max| QUEUE_LEASES_MAX.min(max as usize))
+    }
+
+    /// Whether no other node can have taken over.
+    pub(crate) fn is_sole_owner(&self) -> bool {
+        self.ownership
+            .is_renewed_within(Duration::from_millis(QUEUE_TAKEOVER_MS))
     }
 
     pub(crate) fn has_receivers(&self) -> bool {
         self.receivers.count() > 0
+    }
+
+    pub(crate) fn has_idle_worker(&self, backlog: &Backlog) -> bool {
+        self.receivers.has_idle_worker(backlog)
     }
 
     /// For how long no worker has called, waited or held a message.
@@ -154,30 +167,53 @@ impl Leases {
 
     /// Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<LeaseEvent> {
-        if self.is_adopting() {
-            return self.inherited.next().await.map(LeaseEvent::Inherited);
-        }
-        let call = self.calls.next().await?;
-        if !matches!(call, QueueCall::Describe(_)) {
+        let takes_calls = !self.is_adopting();
+        let call = select! {
+            Some(records) = self.inherited.next() => return Some(LeaseEvent::Inherited(records)),
+            call = self.calls.next(), if takes_calls => call?,
+        };
+        let is_of_worker = match &call {
+            QueueCall::Watch(request, _) => !request.partitions.is_empty(),
+            call => matches!(call, QueueCall::Receive(..) | QueueCall::Settle(..)),
+        };
+        if is_of_worker {
+            self.ownership.renew_soon();
             self.called_at = Instant::now();
         }
         // A process that was paused must not deliver what its successor has finished. The dropped call is repeated there.
         (!self.ownership.is_lost()).then_some(LeaseEvent::Call(call))
     }
 
-    /// When a lease expires, a call has waited long enough, or the rate allows the next lease.
+    /// When a lease expires or is saved, a call has waited long enough, or the next lease may be allowed.
     pub(crate) fn wakes_at(&self) -> Option<Instant> {
-        let paced = self.waits_for_rate().then(|| self.pace.next_start());
+        let awaits_ownership = self.has_receivers() && !self.is_sole_owner();
         let times = [
-            self.table.next_expiry(),
+            self.holdings.wakes_at(),
             self.receivers.next_deadline(),
-            paced,
+            self.outbox.next_deadline(),
+            self.waits_for_rate().then(|| self.pace.next_start()),
+            awaits_ownership.then(|| Instant::now() + OWNERSHIP_POLL_INTERVAL),
         ];
         times.into_iter().flatten().min()
     }
 
     pub(crate) fn add_receiver(&mut self, demand: Demand, reply: QueueReply<v1::ReceiveResponse>) {
-        self.receivers.add(Receiver { demand, reply });
+        self.receivers
+            .add(Receiver { demand, reply }, self.holdings.held());
+    }
+
+    pub(crate) fn add_watcher(
+        &mut self,
+        request: internal::WatchQueueRequest,
+        reply: QueueReply<internal::WatchQueueResponse>,
+    ) {
+        self.receivers.watch(request, reply, self.holdings.held());
+    }
+
+    pub(crate) fn notify_watchers(&mut self, backlog: &Backlog, is_paused: bool, terms: Terms) {
+        let may_lease = !is_paused && self.may_lease(terms);
+        self.receivers
+            .notify_watchers(backlog, may_lease, terms.now);
     }
 
     /// The topic is known, so the messages that the previous owner has leased can be read.
@@ -191,58 +227,79 @@ impl Leases {
         records: LeasedRecords,
         reading: &Reading,
         backlog: &mut Backlog,
-        clock: Timestamp,
+        terms: Terms,
     ) {
-        let mut leases = self.inherited.take_all();
-        for (place, record) in records {
-            let is_waiting = backlog.ledger().open(place).is_some() && !backlog.is_busy(place);
-            let Some(handed) = leases.remove(&place).filter(|_| is_waiting) else {
-                continue;
-            };
-            let message = reading.message(record, place.source.origin);
-            backlog.restore_leased(place, message.clone());
-            let left_ms = handed.expires_ms.saturating_sub(clock.as_millis());
-            self.table.insert(Lease {
-                attempt: next_attempt(place, backlog),
-                operation: backlog.begin_lease(place),
-                message,
-                nonce: handed.nonce,
-                worker: handed.worker.into(),
-                leased_at: Timestamp::from_millis(handed.leased_ms),
-                expires: Instant::now()
-                    + Duration::from_millis(left_ms.try_into().unwrap_or_default()),
-            });
+        self.inherited
+            .on_read(records, &mut self.holdings, reading, backlog, terms);
+    }
+
+    /// Offers a due message, unless the previous owner has leased it.
+    pub(crate) fn offer(
+        &mut self,
+        place: MessagePlace,
+        message: &Message,
+        reading: &Reading,
+        backlog: &mut Backlog,
+        terms: impl FnOnce(&Self) -> Terms,
+    ) {
+        if !self.inherited.is_complete() {
+            let terms = terms(self);
+            if self
+                .inherited
+                .adopt(place, message, &mut self.holdings, reading, backlog, terms)
+            {
+                return;
+            }
         }
+        backlog.offer(place, message);
     }
 
     /// Leases offered messages to the calls that wait.
-    pub(crate) fn hand_out(&mut self, backlog: &mut Backlog, terms: Terms<'_>) {
-        while backlog.offers().has_ready() && self.may_lease(terms) && !self.ownership.is_lost() {
-            let served = self
-                .receivers
-                .demands()
-                .find(|(_, demand)| backlog.offers().has_ready_in(&demand.partitions));
-            let turn = served.map(|(turn, _)| turn);
-            let Some(Receiver { demand, reply }) = turn.and_then(|turn| self.receivers.take(turn))
-            else {
+    pub(crate) fn hand_out(&mut self, reading: &Reading, backlog: &mut Backlog, terms: Terms) {
+        self.max_in_flight = terms.max_in_flight;
+        while backlog.offers().has_ready() && self.may_lease(terms) {
+            let Some(receiver) = self.receivers.take_next(backlog, terms) else {
                 return;
             };
-            if reply.is_closed() {
-                continue;
+            if !receiver.reply.is_closed() {
+                self.serve(receiver, reading, backlog, terms);
             }
-            let response = v1::ReceiveResponse {
-                messages: self.lease_for(&demand, backlog, terms),
-                lease_ms: terms.lease_ms(),
-                ..v1::ReceiveResponse::default()
-            };
-            if let Err(Ok(unsent)) = reply.send(Ok(response)) {
-                self.take_back(&unsent.messages, backlog);
-            }
+        }
+    }
+
+    /// Saves the leases of slow jobs, and sends the responses whose leases are saved.
+    pub(crate) fn flush(&mut self, reading: &Reading, backlog: &mut Backlog, terms: Terms) {
+        self.holdings.save_slow(backlog, terms);
+        while let Some(mut outgoing) = self
+            .outbox
+            .take_ready(backlog.progress().saved(), terms.now)
+        {
+            outgoing.response.messages.retain(|message| {
+                let receipt = self.receipts.read(&message.receipt);
+                receipt.is_some_and(|receipt| self.holdings.restart(receipt, backlog, terms))
+            });
+            self.send(outgoing, reading, backlog);
+        }
+    }
+
+    /// Ends a call whose response reaches no worker. Its messages are due again, and have used no attempt.
+    pub(crate) fn cancel(&mut self, call_id: u64, reading: &Reading, backlog: &mut Backlog) {
+        let waiting = self
+            .receivers
+            .demands()
+            .find(|(_, demand)| demand.call_id == call_id);
+        if let Some((turn, _)) = waiting {
+            self.receivers.take(turn);
+            return;
+        }
+        for place in self.holdings.take_back(call_id, backlog) {
+            reading.requeue(place, 0, backlog);
+            backlog.exempt_from_rate(place);
         }
     }
 
     /// Sends empty responses to the calls that have waited long enough. `detail` says why there are no messages.
-    pub(crate) fn end_waits(&mut self, terms: Terms<'_>, detail: impl Fn(&Self) -> String) {
+    pub(crate) fn end_waits(&mut self, terms: Terms, detail: impl Fn(&Self) -> String) {
         while let Some(receiver) = self.receivers.take_overdue(terms.now) {
             let response = v1::ReceiveResponse {
                 lease_ms: terms.lease_ms(),
@@ -257,42 +314,33 @@ impl Leases {
     pub(crate) fn settle(
         &mut self,
         settlement: &v1::Settlement,
-        backlog: &Backlog,
-        terms: Terms<'_>,
+        backlog: &mut Backlog,
+        terms: Terms,
     ) -> Settled {
-        let action = settlement.action();
-        let reason = settlement.reason.as_str();
         let Some(receipt) = self.receipts.read(&settlement.receipt) else {
             self.meters.refused.increment(1);
             return Settled::With(SettlementOutcome::Invalid);
         };
-        let lease = self.table.take(receipt);
-        let Some(mut lease) = lease.filter(|lease| backlog.is_current(lease.operation)) else {
-            return self.without_lease(action, receipt.place, backlog);
-        };
-        let (ending, counter) = match action {
-            Action::Accept => (Ending::Accepted, &self.meters.accepted),
-            Action::Reject => (Ending::Rejected { reason }, &self.meters.rejected),
-            Action::Release => {
-                let delay = settlement
-                    .delay_ms
-                    .map(|ms| Duration::from_millis(ms.into()));
-                (Ending::Released { delay, reason }, &self.meters.released)
-            }
-            Action::Renew | Action::Unspecified => {
-                let outcome = renew(&mut lease, terms);
-                self.table.insert(lease);
-                return Settled::With(outcome);
-            }
-        };
-        counter.increment(1);
-        Settled::Ended(ending.of(lease, terms.clock))
+        if self.inherited.is_unread(receipt, backlog.ledger()) {
+            return Settled::Unread;
+        }
+        self.holdings
+            .settle(receipt, settlement, backlog, terms, &self.meters)
     }
 
-    pub(crate) fn take_expired(&mut self, terms: Terms<'_>) -> Option<Attempted> {
-        let lease = self.table.take_expired(terms.now)?;
+    /// Pass the lease to [`keep_expired`](Self::keep_expired) after its attempt has ended.
+    pub(crate) fn take_expired(
+        &mut self,
+        backlog: &Backlog,
+        terms: Terms,
+    ) -> Option<(EndedLease, Lease)> {
+        let expired = self.holdings.take_expired(backlog, terms)?;
         self.meters.expired.increment(1);
-        Some(Ending::Expired.of(lease, terms.clock))
+        Some(expired)
+    }
+
+    pub(crate) fn keep_expired(&mut self, lease: Lease, backlog: &mut Backlog, terms: Terms) {
+        self.holdings.keep_expired(lease, backlog, terms);
     }
 
     pub(crate) fn describe(
@@ -303,136 +351,100 @@ impl Leases {
         self.tidy(backlog);
         messages::description(
             self.node,
-            &self.table,
+            self.holdings.held(),
             &self.receivers,
             backlog.ledger(),
             clock,
         )
     }
 
-    /// Forgets workers that have gone and leases that a rewind or an expiry has superseded, and updates the metrics.
+    /// Forgets workers that have gone and leases that are superseded, keeps the ownership fresh, and updates the metrics.
     pub(crate) fn tidy(&mut self, backlog: &Backlog) {
         self.receivers.forget_gone();
-        let operations = self.table.iter().map(|lease| lease.operation);
-        let superseded: Vec<_> = operations
-            .filter(|operation| !backlog.is_current(*operation))
-            .collect();
-        for operation in superseded {
-            self.table.remove(operation.place());
-        }
-        self.meters.leased.set(self.table.count() as f64);
+        self.holdings.tidy(backlog);
+        self.ownership.renew_soon();
+        self.meters.leased.set(self.count() as f64);
         self.meters.waiting.set(self.receivers.count() as f64);
     }
 
     /// Saves the leases for the next owner, and sends all calls to look for it.
-    pub(crate) fn hand_over(mut self, backlog: &mut Backlog, clock: Timestamp) {
-        self.calls.close();
-        self.tidy(backlog);
-        let mut handed = self.inherited.take_all();
-        handed.extend(self.table.iter().map(|lease| {
-            let handed = HandedLease {
-                nonce: lease.nonce,
-                worker: lease.worker[..lease.worker.floor_char_boundary(HANDED_NAME_BYTES_MAX)]
-                    .to_owned(),
-                leased_ms: lease.leased_at.as_millis(),
-                expires_ms: messages::expires_at(lease, clock).as_millis(),
-            };
-            (lease.operation.place(), handed)
-        }));
-        if !handed.is_empty() {
-            backlog.progress_mut().change(Event::Leases(handed));
+    pub(crate) fn hand_over(mut self, backlog: &mut Backlog, terms: Terms) {
+        let canceled = self.calls.close();
+        for call_id in self.outbox.call_ids().chain(canceled) {
+            self.holdings.take_back(call_id, backlog);
+        }
+        self.holdings.tidy(backlog);
+        handover::save_all(&self.holdings, backlog, terms);
+    }
+
+    fn room(&self) -> Room {
+        let is_short = budget().subscriptions.is_short();
+        let bytes_max = QUEUE_LEASED_BYTES_MAX / if is_short { 4 } else { 1 };
+        let held = self.holdings.held();
+        let count_max = QUEUE_LEASES_MAX.min(self.count_max() + held.overdue_count());
+        Room {
+            messages: count_max.saturating_sub(held.count()),
+            bytes: bytes_max.saturating_sub(self.bytes()),
         }
     }
 
-    fn may_lease(&self, terms: Terms<'_>) -> bool {
-        !self.is_full() && self.pace.next_start() <= terms.now
+    fn may_lease(&self, terms: Terms) -> bool {
+        !self.is_full() && self.pace.next_start() <= terms.now && self.is_sole_owner()
     }
 
-    /// A response has as few partitions as possible, so that Kafka's consumers get few batches.
-    fn lease_for(
+    fn serve(
         &mut self,
-        demand: &Demand,
+        receiver: Receiver,
+        reading: &Reading,
         backlog: &mut Backlog,
-        terms: Terms<'_>,
-    ) -> Vec<v1::LeasedMessage> {
-        let mut leased = Vec::new();
-        let mut bytes = 0;
-        while let Some(partition) = backlog.offers_mut().next_partition(&demand.partitions) {
-            while let Some(place) = backlog.offers().first_of(partition) {
-                let message = backlog.message(place).cloned();
-                let message = message.expect("invariant: an offered message stays in memory");
-                bytes += payload_bytes(messages::record_for(&message, demand));
-                if bytes > demand.bytes_max && !leased.is_empty() {
-                    return leased;
-                }
-                leased.push(self.lease(place, message, demand, backlog, terms));
-                if leased.len() == demand.messages_max || !self.may_lease(terms) {
-                    return leased;
-                }
-            }
+        terms: Terms,
+    ) {
+        let Receiver { demand, reply } = receiver;
+        if terms.can_save && !backlog.ledger().has_leased {
+            backlog.progress_mut().change(Event::FirstLease);
         }
-        leased
-    }
-
-    fn lease(
-        &mut self,
-        place: MessagePlace,
-        message: Message,
-        demand: &Demand,
-        backlog: &mut Backlog,
-        terms: Terms<'_>,
-    ) -> v1::LeasedMessage {
-        self.pace
-            .on_start(terms.now, terms.config.max_per_second.map(f64::from));
-        let nonce = rand::random();
-        let lease = Lease {
-            attempt: next_attempt(place, backlog),
-            operation: backlog.begin_lease(place),
-            message,
-            nonce,
-            worker: Arc::clone(&demand.worker),
-            leased_at: terms.clock,
-            expires: terms.now + terms.config.attempt_timeout,
+        let saves_first = terms.can_save && self.outbox.count_response(terms.now);
+        let mut response = v1::ReceiveResponse {
+            lease_ms: terms.lease_ms(),
+            ..v1::ReceiveResponse::default()
         };
-        let receipt = self.receipts.write(Receipt { place, nonce });
-        let leased = messages::leased_message(&lease, demand, receipt);
-        self.table.insert(lease);
-        leased
-    }
-
-    /// Offers messages again that no worker has seen. That uses up no attempt.
-    fn take_back(&mut self, unsent: &[v1::LeasedMessage], backlog: &mut Backlog) {
-        for message in unsent {
-            let receipt = self.receipts.read(&message.receipt);
-            if let Some(lease) = receipt.and_then(|receipt| self.table.take(receipt)) {
-                backlog.end(lease.operation);
-                backlog.offer(lease.operation.place(), &lease.message);
+        let leases = batch::lease(&demand, self.room(), &mut self.pace, backlog, terms);
+        let operations = leases
+            .iter()
+            .map(|lease| (lease.message.record.partition, lease.operation));
+        self.receivers
+            .note_leased(&demand, operations.collect(), terms.clock);
+        for mut lease in leases {
+            let receipt = self.receipts.write(Receipt {
+                place: lease.place(),
+                nonce: lease.nonce,
+            });
+            response
+                .messages
+                .push(messages::leased_message(&lease, &demand, receipt));
+            if saves_first {
+                lease.expires += HOLD_MAX;
+                lease.save(backlog, terms);
             }
+            self.holdings.insert(lease, backlog, terms);
+        }
+        let outgoing = Outgoing {
+            call_id: demand.call_id,
+            response,
+            reply,
+        };
+        if saves_first {
+            self.outbox
+                .hold(outgoing, backlog.progress().noted(), terms.now);
+        } else {
+            self.send(outgoing, reading, backlog);
         }
     }
 
-    fn without_lease(&self, action: Action, place: MessagePlace, backlog: &Backlog) -> Settled {
-        let finishes = matches!(action, Action::Accept | Action::Reject);
-        if finishes && backlog.ledger().is_finished(place) {
-            return Settled::With(SettlementOutcome::AlreadyFinished);
+    fn send(&mut self, outgoing: Outgoing, reading: &Reading, backlog: &mut Backlog) {
+        let is_sent = self.is_sole_owner() && outgoing.reply.send(Ok(outgoing.response)).is_ok();
+        if !is_sent {
+            self.cancel(outgoing.call_id, reading, backlog);
         }
-        if finishes && let Some(letter) = backlog.pending_letter(place) {
-            return Settled::AfterLetter(letter);
-        }
-        self.meters.refused.increment(1);
-        Settled::With(SettlementOutcome::Stale)
     }
-}
-
-fn next_attempt(place: MessagePlace, backlog: &Backlog) -> u32 {
-    let open = backlog.ledger().open(place).unwrap_or_default();
-    open.sent_count() + 1
-}
-
-fn renew(lease: &mut Lease, terms: Terms<'_>) -> SettlementOutcome {
-    if endings::age(lease, terms.clock) >= Duration::from_millis(QUEUE_LEASE_MS_MAX) {
-        return SettlementOutcome::NotRenewed;
-    }
-    lease.expires = terms.now + terms.config.attempt_timeout;
-    SettlementOutcome::Settled
 }

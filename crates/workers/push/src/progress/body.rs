@@ -16,7 +16,7 @@ use super::handed_lease::HandedLease;
 use super::handled::{Fate, Handled, Rewound, Tally};
 use super::ledger::{Event, Ledger, MessagePlace, Origin, Redrive, Source, SourceProgress};
 use super::letters::{Letters, Ranges, Selection};
-use super::open_message::{OpenMessage, Waiting};
+use super::open_message::{FailedLease, OpenMessage, Waiting};
 
 #[derive(Encode, Decode)]
 struct SnapshotBody {
@@ -47,6 +47,10 @@ struct SnapshotBody {
     endpoint: Option<EndpointState>,
     #[n(12)]
     leases: Option<LeasesBody>,
+    #[n(13)]
+    has_leased: Option<bool>,
+    #[n(14)]
+    merged_until_ms: Option<i64>,
     #[n(20)]
     former_ids: Option<FormerIds>,
 }
@@ -96,6 +100,12 @@ enum EventBody {
     CatchUp(#[n(0)] Option<CatchUp>),
     #[n(20)]
     FormerIds(#[n(0)] FormerIds),
+    #[n(21)]
+    Lease(#[n(0)] PlaceBody, #[n(1)] Option<HandedLease>),
+    #[n(22)]
+    FirstLease,
+    #[n(23)]
+    Merged(#[n(0)] i64),
 }
 
 /// Events that the first release lacks. It skips a whole record if a variant is unknown, but it ignores unknown fields. So
@@ -169,6 +179,8 @@ struct MessageBody {
     is_excused: Option<bool>,
     #[n(5)]
     is_deferred: Option<bool>,
+    #[n(6)]
+    failed_lease: Option<(u16, bool)>,
 }
 
 #[derive(Encode, Decode)]
@@ -268,6 +280,8 @@ fn snapshot_body(incarnation: Incarnation, ledger: Ledger) -> SnapshotBody {
         last_request: ledger.handled.last(),
         handled: Some(ledger.handled),
         endpoint: ledger.endpoint,
+        has_leased: ledger.has_leased.then_some(true),
+        merged_until_ms: ledger.merged_until_ms,
         leases: (!ledger.leases.is_empty()).then(|| leases_body(ledger.leases)),
         marks: ledger
             .marks
@@ -295,6 +309,8 @@ fn read_snapshot(body: SnapshotBody) -> (Incarnation, Ledger) {
         letters: body.letters.into_iter().map(read_letters).collect(),
         handled: (body.handled).unwrap_or_else(|| Handled::up_to(body.last_request)),
         endpoint: body.endpoint,
+        has_leased: body.has_leased.unwrap_or_default(),
+        merged_until_ms: body.merged_until_ms,
         leases: read_leases(body.leases.unwrap_or_default()),
         marks: body.marks.into_iter().map(read_mark).collect(),
         former_ids: body.former_ids,
@@ -337,6 +353,9 @@ fn event_body(event: Event) -> EventBody {
         Event::Failing(failing) => EventBody::Failing(failing.map(failing_body)),
         Event::Hold(place) => EventBody::Hold(place_body(place)),
         Event::CatchUp(catch_up) => EventBody::CatchUp(catch_up),
+        Event::Lease(place, lease) => EventBody::Lease(place_body(place), lease),
+        Event::FirstLease => EventBody::FirstLease,
+        Event::Merged(until_ms) => EventBody::Merged(until_ms),
         Event::Endpoint(state) => later_body(LaterBody::Endpoint(state)),
         Event::Expedite { waiting, at_ms } => later_body(LaterBody::Expedite {
             is_for_all: waiting == Waiting::All,
@@ -418,6 +437,9 @@ fn read_event(event: EventBody) -> Event {
         EventBody::Failing(failing) => Event::Failing(failing.map(read_failing)),
         EventBody::Hold(place) => Event::Hold(read_place(&place)),
         EventBody::CatchUp(catch_up) => Event::CatchUp(catch_up),
+        EventBody::Lease(place, lease) => Event::Lease(read_place(&place), lease),
+        EventBody::FirstLease => Event::FirstLease,
+        EventBody::Merged(until_ms) => Event::Merged(until_ms),
     }
 }
 
@@ -496,6 +518,9 @@ fn message_body(message: OpenMessage) -> MessageBody {
         excused: Some(message.excused).filter(|count| *count > 0),
         is_excused: message.is_excused.then_some(true),
         is_deferred: message.is_deferred.then_some(true),
+        failed_lease: message
+            .failed_lease
+            .map(|lease| (lease.batch_size, lease.is_lost)),
     }
 }
 
@@ -507,6 +532,12 @@ fn read_message(message: &MessageBody) -> OpenMessage {
         excused: message.excused.unwrap_or_default(),
         is_excused: message.is_excused.unwrap_or_default(),
         is_deferred: message.is_deferred.unwrap_or_default(),
+        failed_lease: message
+            .failed_lease
+            .map(|(batch_size, is_lost)| FailedLease {
+                batch_size,
+                is_lost,
+            }),
     }
 }
 
@@ -621,6 +652,7 @@ fn read_ranges(ranges: &[(u64, u64)]) -> Ranges {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::progress::handed_lease::{Grant, LeaseState};
     use crate::progress::ledger::Redrive;
     use crate::progress::letters::{Ranges, Selection};
 
@@ -638,6 +670,10 @@ mod tests {
             due_ms: 1_700_000_000_000,
             first_attempt_ms: 1_600_000_000_000,
             is_deferred: true,
+            failed_lease: Some(FailedLease {
+                batch_size: 40,
+                is_lost: true,
+            }),
             ..OpenMessage::default()
         };
         let selection = Selection {
@@ -662,6 +698,19 @@ mod tests {
             },
             Event::StartRedrive(redrive),
             Event::Hold(place(true, 5)),
+            Event::FirstLease,
+            Event::Merged(1_700_000_000_000),
+            Event::Lease(place(false, 4), None),
+            Event::Lease(
+                place(false, 5),
+                Some(HandedLease {
+                    nonce: 1,
+                    worker: "resizer".to_owned(),
+                    leased_ms: 2,
+                    expires_ms: 3,
+                    details: Some((LeaseState::Expired, Grant::default())),
+                }),
+            ),
             Event::FormerIds(FormerIds::default()),
             Event::Skip {
                 source: place(false, 0).source,

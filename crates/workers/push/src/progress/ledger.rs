@@ -122,8 +122,12 @@ pub(crate) struct Ledger {
     /// Present while the messages of an outage are delivered.
     pub(crate) catch_up: Option<CatchUp>,
     pub(crate) endpoint: Option<EndpointState>,
-    /// The leases of a queue, while it moves to another node.
+    /// The leases of a queue, for its next owner. A lease is removed when its message is retried or no longer open.
     pub(crate) leases: BTreeMap<MessagePlace, HandedLease>,
+    /// Whether the queue has ever leased a message at format level 4.
+    pub(crate) has_leased: bool,
+    /// See [`Event::Merged`]. A rewind resets it.
+    pub(crate) merged_until_ms: Option<i64>,
 }
 
 /// A persistent change of the ledger.
@@ -175,8 +179,13 @@ pub(crate) enum Event {
     /// The rate of attempts is limited, or not any more.
     CatchUp(Option<CatchUp>),
     Endpoint(EndpointState),
-    /// A node hands these leases over, or has taken them over if there are none. Needs format level 3.
+    /// Replaces all leases. Needs format level 3.
     Leases(BTreeMap<MessagePlace, HandedLease>),
+    /// Saves or removes one lease. Needs format level 4, as do the following events.
+    Lease(MessagePlace, Option<HandedLease>),
+    FirstLease,
+    /// All messages are finished whose keys can have moved when partitions were added at this time, or earlier.
+    Merged(i64),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -250,15 +259,22 @@ impl Ledger {
     }
 
     /// Whether the current redrive, if there is one, has attempted all its messages and only waits for retries.
-    pub(crate) fn is_redrive_attempted(&self) -> bool {
+    pub(crate) fn is_redrive_attempted(&self, is_blocked: impl Fn(MessagePlace) -> bool) -> bool {
         let mut sources = self.sources.iter();
         sources.all(|(source, progress)| {
             let offsets = self.redriven_offsets(source.partition);
             let Some(offsets) = offsets.filter(|_| source.origin == Origin::DeadLetters) else {
                 return true;
             };
-            let mut open = progress.open.values().rev();
-            offsets.next_from(progress.next).is_none() && open.all(|open| open.is_attempted())
+            let mut open = progress.open.iter().rev();
+            offsets.next_from(progress.next).is_none()
+                && open.all(|(&offset, open)| {
+                    open.is_attempted()
+                        || is_blocked(MessagePlace {
+                            source: *source,
+                            offset,
+                        })
+                })
         })
     }
 
@@ -351,6 +367,7 @@ impl Ledger {
                 }
             }
             Event::Retry(place, message) => {
+                self.leases.remove(place);
                 self.reach(place.source, place.offset.advance(1));
                 let source = self.sources.entry(place.source).or_default();
                 if let Some(open) = source.open.get_mut(&place.offset) {
@@ -402,10 +419,18 @@ impl Ledger {
                 }
                 self.leases.clone_from(leases);
             }
+            Event::Lease(place, Some(lease)) => {
+                self.reach(place.source, place.offset.advance(1));
+                self.leases.insert(*place, lease.clone());
+            }
+            Event::Lease(place, None) => drop(self.leases.remove(place)),
+            Event::FirstLease => self.has_leased = true,
+            Event::Merged(until_ms) => self.merged_until_ms = Some(*until_ms),
         }
     }
 
     fn finish(&mut self, place: MessagePlace) {
+        self.leases.remove(&place);
         self.reach(place.source, place.offset.advance(1));
         if let Some(source) = self.sources.get_mut(&place.source) {
             source.open.remove(&place.offset);
@@ -413,6 +438,13 @@ impl Ledger {
     }
 
     fn rewind(&mut self, origin: Origin, offsets: &BTreeMap<PartitionIndex, Offset>) {
+        if origin == Origin::Topic && !offsets.is_empty() {
+            self.merged_until_ms = None;
+        }
+        self.leases.retain(|place, _| {
+            let start = offsets.get(&place.source.partition);
+            place.source.origin != origin || start.is_none_or(|start| place.offset < *start)
+        });
         for (&partition, offset) in offsets {
             let source = Source { origin, partition };
             self.reach(source, *offset);
@@ -465,6 +497,8 @@ impl Ledger {
         }
         self.sources
             .retain(|source, _| source.origin == Origin::Topic);
+        self.leases
+            .retain(|place, _| place.source.origin == Origin::Topic);
     }
 
     fn start_redrive(&mut self, redrive: &Redrive) {
@@ -506,6 +540,7 @@ impl Ledger {
         let known = self.topics.insert(origin, topic);
         if known.is_some_and(|known| known != topic) {
             self.sources.retain(|source, _| source.origin != origin);
+            self.leases.retain(|place, _| place.source.origin != origin);
             match origin {
                 Origin::Topic => self.marks.clear(),
                 Origin::DeadLetters => self.letters.clear(),
@@ -563,6 +598,37 @@ mod tests {
         let progress = ledger.progress(place(0, 0).source).unwrap();
         let open = Vec::from_iter(progress.open.keys().map(|offset| offset.get()));
         assert_eq!((open, progress.next.get()), (vec![1, 4], 6));
+    }
+
+    #[test]
+    fn saved_lease_ends_with_the_attempt_of_its_message() {
+        let leased = place(0, 3);
+        let rewind = |offset| Event::Rewind {
+            number: 1,
+            origin: Origin::Topic,
+            offsets: [(leased.source.partition, Offset::new(offset))].into(),
+        };
+        let lease = HandedLease {
+            nonce: 1,
+            worker: String::new(),
+            leased_ms: 2,
+            expires_ms: 3,
+            details: None,
+        };
+        for (event, is_kept) in [
+            (Event::Done(place(0, 2)), true),
+            (rewind(4), true),
+            (rewind(3), false),
+            (Event::Done(leased), false),
+            (Event::Retry(leased, OpenMessage::default()), false),
+            (Event::Follow(Origin::Topic, TopicId::new(2)), false),
+        ] {
+            let mut ledger = Ledger::default();
+            ledger.apply(&Event::Follow(Origin::Topic, TopicId::new(1)));
+            ledger.apply(&Event::Lease(leased, Some(lease.clone())));
+            ledger.apply(&event);
+            assert_eq!(ledger.leases.contains_key(&leased), is_kept, "{event:?}");
+        }
     }
 
     /// Steps of processing a message, in order.

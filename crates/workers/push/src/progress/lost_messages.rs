@@ -18,6 +18,8 @@ pub(super) async fn forget(
     ledger: &mut Ledger,
 ) -> Result<(), ClientError> {
     let (admin, name) = (client.admin(), &subscription.name);
+    // A receipt from before must not settle another message with the same offset.
+    ledger.leases.clear();
     for (origin, topic) in [
         (Origin::Topic, subscription.topic.clone()),
         (Origin::DeadLetters, dead_letter_topic(name)),

@@ -22,14 +22,14 @@ pub(crate) use self::catch_up::CatchUp;
 pub(crate) use self::endpoint_state::EndpointState;
 pub(crate) use self::failing::{FailedAttempt, Failing};
 pub(crate) use self::former_ids::FormerIds;
-pub(crate) use self::handed_lease::HandedLease;
+pub(crate) use self::handed_lease::{Grant, HandedLease, LeaseState};
 pub(crate) use self::handled::{Fate, Rewound};
 pub(crate) use self::ledger::{
     Event, Ledger, MARKED_OFFSETS_MAX, MARKS_MAX, MessagePlace, Origin, Redrive, Source,
     SourceProgress,
 };
 pub(crate) use self::letters::{Letters, Ranges, Selection, Selections};
-pub(crate) use self::open_message::{OpenMessage, Waiting};
+pub(crate) use self::open_message::{FailedLease, OpenMessage, Waiting};
 
 /// Adds each event that changes the ledger to the journal.
 pub(crate) struct Progress {
@@ -106,13 +106,11 @@ impl Progress {
         }
     }
 
-    /// Takes the leases of the previous owner out of the ledger, because they would be out of date after a crash of this node.
-    pub(crate) fn take_leases(&mut self) -> BTreeMap<MessagePlace, HandedLease> {
-        let leases = self.ledger.leases.clone();
-        if !leases.is_empty() {
-            self.change(Event::Leases(BTreeMap::new()));
+    /// Replaces all saved leases.
+    pub(crate) fn replace_leases(&mut self, leases: BTreeMap<MessagePlace, HandedLease>) {
+        if leases != self.ledger.leases {
+            self.change(Event::Leases(leases));
         }
-        leases
     }
 
     /// Records that the next message was read. This is no event, because a successor reads the message again.

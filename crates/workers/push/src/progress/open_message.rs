@@ -14,6 +14,17 @@ pub(crate) struct OpenMessage {
     pub(crate) is_excused: bool,
     /// Whether the endpoint has chosen `due_ms`.
     pub(crate) is_deferred: bool,
+    /// Only in a queue. Needs format level 4.
+    pub(crate) failed_lease: Option<FailedLease>,
+}
+
+/// The latest lease that has used an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FailedLease {
+    /// The number of messages in its response.
+    pub(crate) batch_size: u16,
+    /// Whether it has ended without a result from its worker.
+    pub(crate) is_lost: bool,
 }
 
 /// A selection of the messages that wait for a retry.

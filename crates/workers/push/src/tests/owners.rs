@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use flotilla_client::{JobConfig, JobName, NodeId};
-use flotilla_local::LocalQueues;
+use flotilla_local::{LocalQueues, QueueFormat};
 use flotilla_net::{AllowedNetworks, OutboundClient};
 use flotilla_worker::{Assignment, Clock, Work};
 use parking_lot::Mutex;
@@ -43,6 +43,16 @@ pub(super) struct Owner {
     stop: CancellationToken,
     is_running: watch::Sender<bool>,
     task: AbortOnDropHandle<()>,
+}
+
+/// The cluster reaches format level 4 after the first tenure.
+#[derive(Debug)]
+struct Upgrade(Tenure);
+
+impl QueueFormat for Upgrade {
+    fn has_saved_leases(&self) -> bool {
+        self.0 > 0
+    }
 }
 
 impl Owners {
@@ -104,7 +114,7 @@ impl Owners {
         let ownership = client.jobs().acquire(job).await.unwrap();
         let timeline = self.cluster.timeline;
         let clock: Clock = Arc::new(move || timeline.timestamp());
-        let queues = LocalQueues::default();
+        let queues = LocalQueues::new(Arc::new(Upgrade(tenure)));
         self.directory.lock().push((tenure, queues.clone()));
         let config = PushConfig {
             node: NodeId::new(ownership.token().get()),

@@ -70,7 +70,10 @@ impl Worker {
             partitions.insert(PartitionIndex::new(self.random.random_range(0..count)));
         }
         let demand = Demand {
+            call_id: self.random.random(),
             worker: Arc::clone(&self.name),
+            is_named: true,
+            one_batch: false,
             messages_max: self.random.random_range(1..5),
             bytes_max: 1 << 20,
             partitions,
@@ -122,6 +125,8 @@ impl Worker {
             Action::Release
         } else if self.misbehaves(0.12) {
             Action::Reject
+        } else if self.misbehaves(0.1) {
+            Action::Defer
         } else {
             Action::Accept
         }
@@ -169,6 +174,7 @@ impl Worker {
                 action: (*action).into(),
                 delay_ms: has_delay.then(|| self.random.random_range(0..3) * 400),
                 reason: String::new(),
+                abandoned: *action == Action::Release && !has_delay,
             });
         }
         let (reply, response) = oneshot::channel();
