@@ -180,9 +180,21 @@ impl Backlog {
             return self.queue.retry(place, 0);
         }
         let waits = self.queue.group_of(place).is_some() && self.progress.unsaved_count() > 0;
+        let partition = message.record.partition;
+        let deferred = self.ledger().open(place).filter(|open| open.is_excused);
+        // A deferred message goes behind those that were read so far.
+        let offset = if deferred.is_some() {
+            self.ledger().next(Source {
+                origin: Origin::Topic,
+                partition,
+            })
+        } else {
+            message.record.offset
+        };
         let offer = Offer {
-            partition: message.record.partition,
-            offset: message.record.offset,
+            partition,
+            offset,
+            deferred_ms: deferred.map(|open| open.due_ms),
             after_event: waits.then(|| self.progress.noted()),
         };
         self.offers.insert(place, offer);

@@ -89,8 +89,9 @@ impl Delivery {
     }
 
     fn start_attempt(&mut self, place: MessagePlace, open: OpenMessage, message: Message) {
-        if self.leases.is_some() {
-            return self.backlog.offer(place, &message);
+        if let Some(leases) = &mut self.leases {
+            let terms = |leases: &Leases| leases.terms(&self.settings, &self.context);
+            return leases.offer(place, &message, &self.reading, &mut self.backlog, terms);
         }
         let operation = self.backlog.begin(place);
         let attempt = open.sent_count() + 1;
