@@ -84,8 +84,8 @@ impl Settlement {
         }
     }
 
-    pub(super) fn is_deferral(&self) -> bool {
-        self.action == Action::Defer
+    pub(super) fn action(&self) -> Action {
+        self.action
     }
 
     /// The nearest substitute for a deferral. It uses an attempt.

@@ -41,7 +41,8 @@ impl<'a> Calls<'a> {
         let request = v1::ReceiveRequest {
             queue: self.queue.name.to_string(),
             max_messages,
-            max_wait_ms: WAIT_MS,
+            // A wait would delay the confirmation of the settlements.
+            max_wait_ms: if settlements.is_empty() { WAIT_MS } else { 0 },
             worker: self.worker.clone(),
             settlements: settlements.iter().map(Settlement::to_message).collect(),
             ..v1::ReceiveRequest::default()

@@ -46,6 +46,16 @@ pub enum HandlerError {
 }
 
 impl QueueJob {
+    /// The first attempt of a job that no queue has leased, for tests of a handler.
+    pub fn new(record: ConsumerRecord) -> Self {
+        Self {
+            id: format!("{}/{}/{}", record.topic, record.partition, record.offset),
+            attempt: 1,
+            record,
+            cancellation: CancellationToken::new(),
+        }
+    }
+
     /// Whether the work should end: the lease is lost, so another worker may have the job, or the handler has ended or was dropped.
     pub fn is_cancelled(&self) -> bool {
         self.cancellation.is_cancelled()

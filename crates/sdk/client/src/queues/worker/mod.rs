@@ -1,6 +1,6 @@
 //! A worker: receives as many messages as it has free slots, runs a handler for each, renews the leases, and settles.
 //!
-//! At most one receive, one settlement and one renewal are open at a time, and none waits for another.
+//! At most one receive, and one call for each action, are open at a time, and none waits for another.
 
 mod calls;
 mod handler;
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::v1;
+use flotilla_protocol::v1::settlement::Action;
 use flotilla_types::ErrorCode;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -26,7 +27,7 @@ use self::slots::Slots;
 use super::{Queue, Received, Settlement, SettlementOutcome};
 use crate::{ClientError, deadline};
 
-/// After a stop, settlements are repeated for this time.
+/// After the grace period, settlements are repeated for this time.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Worker<'a> {
@@ -37,14 +38,15 @@ struct Worker<'a> {
     handlers: FuturesUnordered<BoxFuture<'static, Settlement>>,
     open_calls: FuturesUnordered<BoxFuture<'a, Response>>,
     is_receiving: bool,
-    is_settling: bool,
+    /// The actions that have an open call.
+    settling: Vec<Action>,
     is_renewing: bool,
     /// The length of a lease, as of the latest response.
     lease: Duration,
     renew_at: Option<Instant>,
     stopped_at: Option<Instant>,
-    /// Since when all settlements have failed.
-    failing_since: Option<Instant>,
+    /// Why the queue gives out no messages.
+    detail: String,
     grace_ended: CancellationToken,
     error: Option<ClientError>,
 }
@@ -52,7 +54,11 @@ struct Worker<'a> {
 /// The result of a call, with the settlements that it has carried.
 enum Response {
     Received(Vec<Settlement>, Result<Received, ClientError>),
-    Settled(Vec<Settlement>, Result<v1::SettleResponse, ClientError>),
+    Settled(
+        Action,
+        Vec<Settlement>,
+        Result<v1::SettleResponse, ClientError>,
+    ),
     Renewed(Vec<Settlement>, Result<v1::SettleResponse, ClientError>),
 }
 
@@ -72,12 +78,12 @@ pub(super) async fn run(
         handlers: FuturesUnordered::new(),
         open_calls: FuturesUnordered::new(),
         is_receiving: false,
-        is_settling: false,
+        settling: Vec::new(),
         is_renewing: false,
         lease: Duration::ZERO,
         renew_at: None,
         stopped_at: None,
-        failing_since: None,
+        detail: String::new(),
         grace_ended: CancellationToken::new(),
         error: None,
     };
@@ -105,7 +111,7 @@ impl Worker<'_> {
                 Some(settlement) = self.handlers.next() => self.slots.finish(settlement),
                 Some(response) = self.open_calls.next() => match response {
                     Response::Received(settlements, result) => self.on_received(settlements, result),
-                    Response::Settled(settlements, result) => self.on_settled(settlements, result),
+                    Response::Settled(action, settlements, result) => self.on_settled(action, settlements, result),
                     Response::Renewed(renewals, result) => self.on_renewed(&renewals, result),
                 },
             }
@@ -141,14 +147,12 @@ impl Worker<'_> {
     }
 
     fn send_settlements(&mut self) {
-        if !self.is_settling
-            && let Some(settlements) = self.slots.take_settlements()
-        {
-            self.is_settling = true;
+        while let Some((action, settlements)) = self.slots.take_settlements(&self.settling) {
+            self.settling.push(action);
             let calls = self.calls;
             self.open_calls.push(Box::pin(async move {
                 let result = calls.settle(&settlements, CALL_TIMEOUT).await;
-                Response::Settled(settlements, result)
+                Response::Settled(action, settlements, result)
             }));
         }
     }
@@ -175,6 +179,10 @@ impl Worker<'_> {
         match result {
             Ok(received) => {
                 self.slots.on_settled(&settlements, &received.outcomes);
+                if !received.detail.is_empty() && self.detail.is_empty() {
+                    tracing::info!(reason = received.detail, "the queue gives out no messages");
+                }
+                self.detail = received.detail;
                 if !received.messages.is_empty() {
                     self.plan_renewal(received.lease);
                 }
@@ -195,26 +203,26 @@ impl Worker<'_> {
 
     fn on_settled(
         &mut self,
+        action: Action,
         settlements: Vec<Settlement>,
         result: Result<v1::SettleResponse, ClientError>,
     ) {
-        self.is_settling = false;
+        self.settling.retain(|open| *open != action);
         let error = match result {
             Ok(response) => {
-                self.failing_since = None;
                 return self.slots.on_settled(&settlements, &outcomes(&response));
             }
             Err(error) => error,
         };
-        let failing_since = *self.failing_since.get_or_insert_with(Instant::now);
+        let stop_timeout = self.options.grace.saturating_add(SETTLE_TIMEOUT);
         let is_late = self
             .stopped_at
-            .is_some_and(|at| at.max(failing_since).elapsed() >= SETTLE_TIMEOUT);
+            .is_some_and(|at| at.elapsed() >= stop_timeout);
         let is_unsupported = matches!(
             error.code(),
             ErrorCode::InvalidArgument | ErrorCode::ConfigInvalid
         );
-        if is_unsupported && settlements.iter().all(Settlement::is_deferral) {
+        if is_unsupported && action == Action::Defer {
             tracing::warn!(
                 "jobs cannot be deferred until all nodes are upgraded: releasing them, which uses an attempt"
             );

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use flotilla_protocol::limits::QUEUE_RECEIVE_MESSAGES_MAX;
+use flotilla_protocol::v1::settlement::Action;
 use tokio_util::sync::CancellationToken;
 
 use crate::{LeasedMessage, Settlement, SettlementOutcome};
@@ -40,14 +41,17 @@ impl Slots {
         self.leases.is_empty()
     }
 
-    /// How many messages to ask for, and the settlements to send along. The queue stores these first, which frees their slots.
+    /// How many messages to ask for, and the acceptances to send along. The queue stores these first, which frees their slots.
     pub(super) fn take_demand(&mut self) -> Option<(u32, Vec<Settlement>)> {
-        let is_full =
-            self.leases.len() >= self.capacity && self.unsent.iter().all(Settlement::is_deferral);
+        let is_full = self.leases.len() >= self.capacity
+            && self
+                .unsent
+                .iter()
+                .all(|settlement| settlement.action() != Action::Accept);
         if is_full || self.leases.values().any(|lease| lease.is_alone) {
             return None;
         }
-        let settlements = self.take_unsent(|settlement| !settlement.is_deferral());
+        let settlements = self.take_unsent(Action::Accept);
         let free = (self.capacity + settlements.len()).saturating_sub(self.leases.len());
         Some((free.min(BATCH_MAX) as u32, settlements))
     }
@@ -90,10 +94,18 @@ impl Slots {
         self.unsent.push(settlement);
     }
 
-    /// Deferrals get a call of their own, because nodes of earlier releases refuse the whole call.
-    pub(super) fn take_settlements(&mut self) -> Option<Vec<Settlement>> {
-        let is_deferral = self.unsent.first()?.is_deferral();
-        Some(self.take_unsent(|settlement| settlement.is_deferral() == is_deferral))
+    /// The settlements of one action that has no open call. Actions do not share a call: one with a rejection waits for the
+    /// dead-letter topic, and nodes of earlier releases refuse one with a deferral.
+    pub(super) fn take_settlements(
+        &mut self,
+        open: &[Action],
+    ) -> Option<(Action, Vec<Settlement>)> {
+        let action = self
+            .unsent
+            .iter()
+            .map(Settlement::action)
+            .find(|action| !open.contains(action))?;
+        Some((action, self.take_unsent(action)))
     }
 
     /// The call with these settlements has failed.
@@ -153,10 +165,10 @@ impl Slots {
         }
     }
 
-    fn take_unsent(&mut self, is_wanted: impl Fn(&Settlement) -> bool) -> Vec<Settlement> {
+    fn take_unsent(&mut self, action: Action) -> Vec<Settlement> {
         let wanted = self
             .unsent
-            .extract_if(.., |settlement| is_wanted(settlement));
+            .extract_if(.., |settlement| settlement.action() == action);
         wanted.take(BATCH_MAX).collect()
     }
 }
@@ -209,7 +221,7 @@ mod tests {
                     }
                 } else if step == 1 && let Some(job) = running.pop() {
                     slots.finish(if choice { job.accept() } else { job.defer() });
-                } else if let Some(settlements) = slots.take_settlements() {
+                } else if let Some((_, settlements)) = slots.take_settlements(&[]) {
                     if choice {
                         slots.on_settled(&settlements, &[]);
                         settled += settlements.len();
