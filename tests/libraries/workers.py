@@ -78,14 +78,18 @@ def handler_learns_of_a_lost_lease(test: Fixture) -> None:
     test.wait_for(1, "cancelled")
 
 
-def last_attempt_runs_alone(test: Fixture) -> None:
-    test.create_queue({"id": "slow", "ms": 2 * LEASE_MS}, {"id": "retried", "ms": 500, "do": "retry"}, attempts=2)
+def last_attempt_after_an_expired_lease_runs_alone(test: Fixture) -> None:
+    test.create_queue({"id": "retried", "ms": 500}, {"id": "slow", "ms": 3 * LEASE_MS}, attempts=2)
+    path = f"/v1/subscriptions/{test.name}"
+    (held,) = test.team.request("POST", f"{path}/receive").json()["messages"]
     test.work(4)
-    test.wait_for(3, "start")
+    renewal = {"renew": [held["receipt"]]}
+    test.wait_until("the worker is busy", lambda: test.team.request("POST", f"{path}/settle", renewal).json() and test.events("start"))
+    test.wait_for(2, "start")
     test.add({"id": "next"})
     test.wait_for(3, "done")
     order = [f"{event['event']} {event['id']}" for event in test.events("start", "done")]
-    expect_equal(order[2:], ["done slow", "start retried", "done retried", "start next", "done next"])
+    expect_equal(order, ["start slow", "done slow", "start retried", "done retried", "start next", "done next"])
 
 
 def permanent_errors_end_the_worker(test: Fixture) -> None:
@@ -99,7 +103,7 @@ def permanent_errors_end_the_worker(test: Fixture) -> None:
 TESTS = [
     jobs_of_three_leases_run_once_even_if_they_block,
     result_of_the_handler_settles_the_job,
-    last_attempt_runs_alone,
+    last_attempt_after_an_expired_lease_runs_alone,
     only_free_slots_get_leases,
     hung_handler_times_out_and_frees_its_slot,
     stop_finishes_jobs_or_gives_them_back,

@@ -9,11 +9,9 @@ package flotilla
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"time"
 
-	"flotilla.example/clients/go/internal/addresses"
 	"flotilla.example/clients/go/kbpublisher"
 )
 
@@ -38,10 +36,6 @@ type Client struct {
 // NewClient reads the configuration. It does not connect.
 func NewClient(config Config) (*Client, error) {
 	config = config.withDefaults()
-	urls, err := addresses.Read(config.URL)
-	if err != nil {
-		return nil, fmt.Errorf("flotilla: %w", err)
-	}
 	if _, err := config.token(); err != nil {
 		return nil, err
 	}
@@ -53,7 +47,7 @@ func NewClient(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{config: config, publisher: publisher, nodes: &nodes{urls: urls, client: httpClient, token: config.token}}, nil
+	return &Client{config: config, publisher: publisher, nodes: &nodes{urls: publisher.URLs(), client: httpClient, token: config.token}}, nil
 }
 
 // Publish stores an event once, even if a node fails. It retries until the deadline of ctx, or else for 30 seconds.

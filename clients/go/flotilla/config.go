@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"regexp"
@@ -85,6 +86,7 @@ func (c Config) httpClient() (*http.Client, error) {
 		// HTTP/1.1 closes the connection of a request that has timed out. HTTP/2 would use it again.
 		Transport: &http.Transport{
 			Proxy:                 http.ProxyFromEnvironment,
+			DialContext:           (&net.Dialer{Timeout: attemptTimeout}).DialContext,
 			TLSClientConfig:       settings,
 			TLSHandshakeTimeout:   attemptTimeout,
 			ResponseHeaderTimeout: receiveWait + attemptTimeout,

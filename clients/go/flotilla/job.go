@@ -1,19 +1,22 @@
 package flotilla
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"time"
 
-	"flotilla.example/clients/go/internal/outcome"
+	"flotilla.example/clients/go/kbpublisher"
 )
 
 const (
 	delayMax       = 7 * 24 * time.Hour
 	reasonBytesMax = 1024
 )
+
+var errNoReason = errors.New("the handler gave no reason")
 
 // Job is a leased message.
 type Job struct {
@@ -38,18 +41,27 @@ func (j Job) Decode(target any) error {
 
 // Reject returns an error with which a handler makes its job a dead letter at once.
 func Reject(reason error) error {
-	return &outcome.Error{Kind: outcome.DeadLetter, Cause: reason}
+	return &outcome{action: "reject", error: kbpublisher.DeadLetter(cmp.Or(reason, errNoReason))}
 }
 
 // RetryAfter returns an error with which a handler fails this attempt, and chooses the delay until the next one.
 func RetryAfter(delay time.Duration, reason error) error {
-	return &outcome.Error{Kind: outcome.Retry, Delay: delay, Cause: reason}
+	return &outcome{action: "release", delay: delay, error: kbpublisher.RetryAfter(delay, cmp.Or(reason, errNoReason))}
 }
 
 // Defer returns an error with which a handler gives its job back without using an attempt.
 func Defer(delay time.Duration) error {
-	return &outcome.Error{Kind: outcome.Defer, Delay: delay}
+	return &outcome{action: "defer", delay: delay, error: kbpublisher.RetryAfter(delay, errNoReason)}
 }
+
+// outcome is the choice of a handler. It wraps the error that makes the same choice in a webhook.
+type outcome struct {
+	error
+	action string
+	delay  time.Duration
+}
+
+func (o *outcome) Unwrap() error { return o.error }
 
 // message is a job as a node sends it.
 type message struct {
@@ -102,17 +114,15 @@ func settlementOf(receipt string, err error) (action string, item any) {
 	// Unlike err.Error(), this survives a nil pointer in the interface.
 	reason := fmt.Sprint(err)
 	reason = reason[:min(len(reason), reasonBytesMax)]
-	var chosen *outcome.Error
+	var chosen *outcome
 	if !errors.As(err, &chosen) {
 		return "release", map[string]string{"receipt": receipt, "reason": reason}
 	}
-	delay := fmt.Sprintf("%dms", max(0, min(chosen.Delay, delayMax)).Milliseconds())
-	switch chosen.Kind {
-	case outcome.Drop:
-		return "accept", receipt
-	case outcome.DeadLetter:
+	delay := fmt.Sprintf("%dms", max(0, min(chosen.delay, delayMax)).Milliseconds())
+	switch chosen.action {
+	case "reject":
 		return "reject", map[string]string{"receipt": receipt, "reason": reason}
-	case outcome.Defer:
+	case "defer":
 		return "defer", map[string]string{"receipt": receipt, "delay": delay}
 	default:
 		return "release", map[string]string{"receipt": receipt, "reason": reason, "delay": delay}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +29,9 @@ type leases struct {
 	logger   *slog.Logger
 	leaseMs  atomic.Int64
 	renewals *time.Ticker
-	unsent   chan settlement
+	// unsent has a channel for each action.
+	unsent    map[string]chan settlement
+	onRefusal func(error)
 	// settled wakes the only caller of waitForAtMost.
 	settled chan struct{}
 
@@ -37,19 +40,24 @@ type leases struct {
 	held map[string]*lease
 }
 
-// startLeases renews and settles until ctx ends. It uses two goroutines, so that a slow settlement delays no renewal.
-func startLeases(ctx context.Context, nodes *nodes, path string, logger *slog.Logger) *leases {
+// startLeases renews and settles until ctx ends. Each action has its own goroutine, because a settlement can wait long
+// for its dead letter.
+func startLeases(ctx context.Context, nodes *nodes, path string, logger *slog.Logger, onRefusal func(error)) *leases {
 	l := &leases{
-		nodes:    nodes,
-		path:     path,
-		logger:   logger,
-		renewals: time.NewTicker(time.Second),
-		unsent:   make(chan settlement, concurrencyMax),
-		settled:  make(chan struct{}, 1),
-		held:     map[string]*lease{},
+		nodes:     nodes,
+		path:      path,
+		logger:    logger,
+		renewals:  time.NewTicker(time.Second),
+		unsent:    map[string]chan settlement{},
+		onRefusal: onRefusal,
+		settled:   make(chan struct{}, 1),
+		held:      map[string]*lease{},
 	}
 	go l.keepRenewing(ctx)
-	go l.keepSettling(ctx)
+	for _, action := range []string{"accept", "release", "reject", "defer"} {
+		l.unsent[action] = make(chan settlement, concurrencyMax)
+		go l.keepSettling(ctx, action, l.unsent[action])
+	}
 	return l
 }
 
@@ -86,7 +94,7 @@ func (l *leases) settle(settlement settlement) {
 	l.mutex.Lock()
 	l.held[settlement.receipt].isSettling = true
 	l.mutex.Unlock()
-	l.unsent <- settlement
+	l.unsent[settlement.action] <- settlement
 }
 
 func (l *leases) keepRenewing(ctx context.Context) {
@@ -138,25 +146,23 @@ func (l *leases) renew(ctx context.Context, timeout time.Duration) error {
 	return nil
 }
 
-func (l *leases) keepSettling(ctx context.Context) {
+func (l *leases) keepSettling(ctx context.Context, action string, unsent <-chan settlement) {
 	for {
 		var batch []settlement
 		select {
 		case <-ctx.Done():
 			return
-		case first := <-l.unsent:
+		case first := <-unsent:
 			batch = append(batch, first)
 		}
-		for len(l.unsent) > 0 {
-			batch = append(batch, <-l.unsent)
+		for len(unsent) > 0 {
+			batch = append(batch, <-unsent)
 		}
-		byAction := map[string][]any{}
+		var items []any
 		for _, settlement := range batch {
-			byAction[settlement.action] = append(byAction[settlement.action], settlement.item)
+			items = append(items, settlement.item)
 		}
-		for action, items := range byAction {
-			l.confirm(ctx, action, items)
-		}
+		l.confirm(ctx, action, items)
 		if ctx.Err() == nil {
 			l.forget(batch)
 		}
@@ -171,7 +177,7 @@ func (l *leases) confirm(ctx context.Context, action string, items []any) {
 		case err == nil:
 			l.logRefusals(action, response)
 			return
-		case action == "defer" && errors.As(err, &refusal) && refusal.Code == "INVALID_ARGUMENT":
+		case action == "defer" && errors.As(err, &refusal) && refusal.Status == http.StatusBadRequest:
 			l.logger.Warn("releasing jobs, because the cluster cannot defer them", "error", err)
 			action = "release"
 		case isRetryable(err):
@@ -179,6 +185,7 @@ func (l *leases) confirm(ctx context.Context, action string, items []any) {
 			time.Sleep(backoff(failures))
 		default:
 			l.logger.Error("cannot settle jobs, so they will run again", "action", action, "error", err)
+			l.onRefusal(err)
 			return
 		}
 	}

@@ -17,6 +17,8 @@ import (
 const (
 	// After this time without a response, the next node gets the request.
 	attemptTimeout = 5 * time.Second
+	// A response that has begun can contain leases, so a slow network gets more time.
+	bodyTimeout = time.Minute
 	// A record of 8 MiB, with each byte escaped in JSON, fits.
 	responseBytesMax = 64 << 20
 )
@@ -40,6 +42,7 @@ func (e *QueueError) Error() string {
 // queueResponse is the response to a receive or a settlement.
 type queueResponse struct {
 	Messages    []message
+	Detail      string
 	LeaseMs     int64 `json:"lease_ms"`
 	Settlements []struct{ Receipt, Outcome, Detail string }
 }
@@ -77,8 +80,10 @@ func (n *nodes) post(ctx context.Context, path string, body any, timeout time.Du
 }
 
 func (n *nodes) postTo(ctx context.Context, url string, body []byte, timeout time.Duration) (*queueResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
+	defer timer.Stop()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -96,6 +101,7 @@ func (n *nodes) postTo(ctx context.Context, url string, body []byte, timeout tim
 		return nil, err
 	}
 	defer response.Body.Close()
+	timer.Reset(bodyTimeout)
 	content, err := io.ReadAll(io.LimitReader(response.Body, responseBytesMax))
 	if err != nil {
 		return nil, fmt.Errorf("the response of %s ended early: %w", request.Host, err)

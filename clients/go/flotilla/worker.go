@@ -97,18 +97,28 @@ func (w *worker) run(ctx context.Context) error {
 	settling, stopSettling := outlive(handling, finalSettlementTimeout)
 	defer stopSettling(nil)
 
-	w.leases = startLeases(settling, w.nodes, w.path+"/settle", w.logger)
-	err := w.keepReceiving(receiving, handling, settling)
-	stopReceiving()
+	var firstError atomic.Pointer[error]
+	stop := func(err error) {
+		if err != nil {
+			firstError.CompareAndSwap(nil, &err)
+		}
+		stopReceiving()
+	}
+	w.leases = startLeases(settling, w.nodes, w.path+"/settle", w.logger, stop)
+	stop(w.keepReceiving(receiving, handling, settling))
 	w.leases.waitForAtMost(settling, 0)
-	if err == nil && w.leases.count() > 0 {
+	if err := firstError.Load(); err != nil {
+		return *err
+	}
+	if w.leases.count() > 0 {
 		return errors.New("no node has confirmed the last jobs, so they may run again")
 	}
-	return err
+	return nil
 }
 
 func (w *worker) keepReceiving(receiving, handling, settling context.Context) error {
 	failures := 0
+	detail := ""
 	for {
 		w.leases.waitForAtMost(receiving, w.concurrency-1)
 		if receiving.Err() != nil {
@@ -129,6 +139,10 @@ func (w *worker) keepReceiving(receiving, handling, settling context.Context) er
 			continue
 		}
 		failures = 0
+		if response.Detail != "" && response.Detail != detail {
+			w.logger.Warn("the queue gives out no jobs", "detail", response.Detail)
+		}
+		detail = response.Detail
 		w.leases.setDuration(response.LeaseMs)
 		for _, message := range response.Messages {
 			w.begin(receiving, handling, message)

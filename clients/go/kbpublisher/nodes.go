@@ -3,15 +3,29 @@ package kbpublisher
 import (
 	"context"
 	"net/http"
+	"regexp"
 	"sync/atomic"
 	"time"
 )
+
+// urlSeparator matches only a comma in front of another URL, because a path can contain commas.
+var urlSeparator = regexp.MustCompile(`(?i)\s*,\s*(https?://)`)
 
 // nodes has the addresses of a publisher.
 type nodes struct {
 	urls []string
 	// current is the index of the node that gets all publishes until one fails.
 	current atomic.Int32
+}
+
+func splitURLs(list string) []string {
+	var urls []string
+	start := 0
+	for _, match := range urlSeparator.FindAllStringSubmatchIndex(list, -1) {
+		urls = append(urls, list[start:match[0]])
+		start = match[2]
+	}
+	return append(urls, list[start:])
 }
 
 // avoid returns the node after one that has failed. Other publishes move on by one node, however many have failed.

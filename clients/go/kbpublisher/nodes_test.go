@@ -11,8 +11,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"flotilla.example/clients/go/internal/addresses"
 )
 
 func TestListOfAddressesIsSplitAtCommas(t *testing.T) {
@@ -22,7 +20,7 @@ func TestListOfAddressesIsSplitAtCommas(t *testing.T) {
 		"http://a.example/one,two,http://b.example/": {"http://a.example/one,two", "http://b.example"},
 	} {
 		t.Setenv("FLOTILLA_HTTP_URL", list)
-		if urls, err := addresses.Read(""); err != nil || !slices.Equal(urls, expected) {
+		if urls, err := nodeURLs(""); err != nil || !slices.Equal(urls, expected) {
 			t.Errorf("%s: %q, %v", list, urls, err)
 		}
 	}

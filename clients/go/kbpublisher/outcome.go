@@ -5,47 +5,55 @@ import (
 	"net/http"
 	"strconv"
 	"time"
-
-	"flotilla.example/clients/go/internal/outcome"
 )
+
+// outcome is an error that says what happens to the message.
+type outcome struct {
+	status      int
+	disposition string
+	retryAfter  time.Duration
+	cause       error
+}
+
+func (o *outcome) Error() string { return o.cause.Error() }
+func (o *outcome) Unwrap() error { return o.cause }
 
 // Drop returns an error with which a handler discards a message: it is neither delivered again nor dead-lettered.
 // If err is nil, Drop returns nil.
 func Drop(err error) error {
-	return newOutcome(err, outcome.Drop, 0)
+	return newOutcome(err, outcome{status: http.StatusUnprocessableEntity, disposition: "drop"})
 }
 
 // DeadLetter returns an error with which a handler sends a message to the dead-letter topic at once, without further
 // attempts. If err is nil, DeadLetter returns nil.
 func DeadLetter(err error) error {
-	return newOutcome(err, outcome.DeadLetter, 0)
+	return newOutcome(err, outcome{status: http.StatusUnprocessableEntity, disposition: "dead-letter"})
 }
 
 // RetryAfter returns an error with which a handler asks for the next attempt after a pause, which is rounded up to
 // seconds. If err is nil, RetryAfter returns nil.
 func RetryAfter(pause time.Duration, err error) error {
-	return newOutcome(err, outcome.Retry, pause)
+	return newOutcome(err, outcome{status: http.StatusServiceUnavailable, retryAfter: pause})
 }
 
-func newOutcome(err error, kind outcome.Kind, delay time.Duration) error {
+func newOutcome(err error, outcome outcome) error {
 	if err == nil {
 		return nil
 	}
-	return &outcome.Error{Kind: kind, Delay: delay, Cause: err}
+	outcome.cause = err
+	return &outcome
 }
 
 // writeError answers with the outcome in an error, or with the given status if it has none. The text of the error is
 // the body, which the broker keeps as the reason.
 func writeError(w http.ResponseWriter, err error, status int) {
-	var chosen *outcome.Error
-	if errors.As(err, &chosen) {
-		switch chosen.Kind {
-		case outcome.Drop, outcome.DeadLetter:
-			status = http.StatusUnprocessableEntity
-			w.Header().Set("X-KB-Disposition", string(chosen.Kind))
-		case outcome.Retry, outcome.Defer:
-			status = http.StatusServiceUnavailable
-			setRetryAfter(w, chosen.Delay)
+	var outcome *outcome
+	if errors.As(err, &outcome) {
+		status = outcome.status
+		if outcome.disposition != "" {
+			w.Header().Set("X-KB-Disposition", outcome.disposition)
+		} else {
+			setRetryAfter(w, outcome.retryAfter)
 		}
 	}
 	http.Error(w, shorten(err.Error(), reasonBytesMax), status)

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
+	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
-
-	"flotilla.example/clients/go/internal/addresses"
 )
 
 const (
+	defaultURL = "http://127.0.0.1:7402"
 	// A node that does not begin to answer within this time is asked again. The message id makes that safe.
 	answerLimit = 10 * time.Second
 	dialLimit   = 5 * time.Second
@@ -20,6 +23,9 @@ const (
 	// publishes from many goroutines would open a connection for most events.
 	idleConnectionsMax = 64
 )
+
+// urlVariables are the environment variables that have the address of a node. The first that is set counts.
+var urlVariables = []string{"FLOTILLA_HTTP_URL", "KBROKER_URL"}
 
 // Publisher sends events to a cluster. It may be used by many goroutines at once, and reuses its connections, so a
 // program needs only one.
@@ -94,9 +100,9 @@ func NewPublisher(options ...PublisherOption) (*Publisher, error) {
 	for _, option := range options {
 		option(&settings)
 	}
-	urls, err := addresses.Read(settings.url)
+	urls, err := nodeURLs(settings.url)
 	if err != nil {
-		return nil, fmt.Errorf("kbpublisher: %w", err)
+		return nil, err
 	}
 	needsToken, err := readAuthEnabled(settings.configFile)
 	if err != nil {
@@ -121,6 +127,11 @@ func (p *Publisher) Publish(ctx context.Context, topic string, event Event) (Res
 		return Result{}, err
 	}
 	return p.send(ctx, request)
+}
+
+// URLs returns the addresses of the nodes, from the option or the environment.
+func (p *Publisher) URLs() []string {
+	return slices.Clone(p.nodes.urls)
 }
 
 // PublishScheduled stores an event that consumers receive after a delay in minutes. The node says which delays it
@@ -148,6 +159,57 @@ func (p *Publisher) schedule(ctx context.Context, topic string, event Event, due
 	// Without it, a retry would schedule the event again if it was canceled after the first attempt.
 	request.header.Set("Flotilla-Call-ID", newUUID())
 	return p.send(ctx, request)
+}
+
+// nodeURLs returns the addresses from the option or, if that is empty, from the environment.
+func nodeURLs(address string) ([]string, error) {
+	source := "the option URL"
+	if address == "" {
+		address, source = defaultURL, "the default"
+		for _, variable := range urlVariables {
+			if value := os.Getenv(variable); value != "" {
+				address, source = value, variable
+				break
+			}
+		}
+	}
+	urls := splitURLs(address)
+	for index, text := range urls {
+		name := source
+		if len(urls) > 1 {
+			name = fmt.Sprintf("address %d of %s", index+1, source)
+		}
+		var err error
+		if urls[index], err = nodeURL(text, name); err != nil {
+			return nil, err
+		}
+	}
+	return urls, nil
+}
+
+// nodeURL returns the address of the node without a slash at its end.
+func nodeURL(address, source string) (string, error) {
+	parsed, err := url.Parse(address)
+	if err != nil {
+		// The text of the error repeats the address, which may have a password in it.
+		return "", fmt.Errorf("kbpublisher: %s is not a URL: write it like %s", source, defaultURL)
+	}
+	var wrong string
+	switch {
+	case parsed.Scheme != "http" && parsed.Scheme != "https":
+		wrong = "does not begin with http:// or https://"
+	case parsed.Hostname() == "":
+		wrong = "has no host"
+	case parsed.User != nil:
+		wrong = "has a user or a password: use CtxWithAuthToken instead"
+	case strings.Contains(parsed.Host, ","):
+		wrong = "has a comma in its host: begin each address with http:// or https://"
+	case parsed.RawQuery != "" || parsed.Fragment != "":
+		wrong = "has a query or a fragment"
+	default:
+		return strings.TrimRight(parsed.String(), "/"), nil
+	}
+	return "", fmt.Errorf("kbpublisher: the node's address %q (%s) %s", parsed.Redacted(), source, wrong)
 }
 
 // withoutRedirects returns a client that reports redirects instead of following them: a POST that is redirected

@@ -188,16 +188,20 @@ def _record_headers(key: str | bytes | None, headers: Headers | None) -> dict[st
 
 @contextlib.contextmanager
 def _on_first_signal(callback: Callable[[], None]) -> Iterator[None]:
-    """A second signal has its usual effect."""
+    """A second signal has its usual effect, and so has the first one in a forked child."""
+    process_id = os.getpid()
     previous = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
 
     def restore() -> None:
         for number, handler in previous.items():
             signal.signal(number, handler)
 
-    def on_signal(*_: object) -> None:
+    def on_signal(number: int, _frame: object) -> None:
         restore()
-        callback()
+        if os.getpid() == process_id:
+            callback()
+        else:
+            signal.raise_signal(number)
 
     for number in previous:
         signal.signal(number, on_signal)

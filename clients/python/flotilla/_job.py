@@ -2,6 +2,7 @@
 
 import base64
 import json
+import traceback
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from threading import Event
@@ -81,7 +82,7 @@ def settlement(receipt: str, error: BaseException | None) -> tuple[str, object]:
         case RetryAfter():
             return "release", {"receipt": receipt, "reason": _reason(str(error)), "delay": with_unit(error.delay)}
         case _:
-            return "release", {"receipt": receipt, "reason": _reason(f"{type(error).__name__}: {error}")}
+            return "release", {"receipt": receipt, "reason": _reason("".join(traceback.format_exception_only(error)).strip())}
 
 
 def _clamp(delay: Duration) -> float:

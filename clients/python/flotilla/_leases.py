@@ -6,6 +6,7 @@ import logging
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from http import HTTPStatus
 from threading import Condition, Event
 from typing import Any
 
@@ -25,9 +26,10 @@ class Lease:
 
 
 class Leases:
-    """`keep_renewing` and `keep_settling` each need a thread, so that a slow settlement delays no renewal."""
+    """Renewals and each action need their own thread, because a settlement can wait long for its dead letter."""
 
-    def __init__(self, transport: Transport, path: str) -> None:
+    def __init__(self, transport: Transport, path: str, on_refusal: Callable[[Exception], None]) -> None:
+        self._on_refusal = on_refusal
         self._transport = transport
         self._path = path
         self._changed = Condition()
@@ -81,10 +83,9 @@ class Leases:
             if self._renew_now.wait(due - time.monotonic()):
                 self._renew_now.clear()
 
-    def keep_settling(self) -> None:
-        while self.wait_until(lambda: self._unsent) and not self._is_closed:
+    def keep_settling(self, action: str) -> None:
+        while self.wait_until(lambda: action in self._unsent) and not self._is_closed:
             with self._changed:
-                action = next(iter(self._unsent))
                 items = self._unsent.pop(action)
             self._confirm(action, items)
             with self._changed:
@@ -105,12 +106,13 @@ class Leases:
                 results = self._send(action, list(items.values()), ATTEMPT_TIMEOUT)
                 break
             except FlotillaError as error:
-                if action == "defer" and error.code == "INVALID_ARGUMENT":
+                if action == "defer" and error.status == HTTPStatus.BAD_REQUEST:
                     log.warning("releasing %d jobs, because the cluster cannot defer them: %s", len(items), error)
                     action = "release"
                     continue
                 if not error.retryable or self._is_closed:
                     log.error("cannot %s %d jobs, so they will run again: %s", action, len(items), error)
+                    self._on_refusal(error)
                     return
                 log.warning("cannot %s %d jobs, retrying: %s", action, len(items), error)
                 time.sleep(backoff(failures))

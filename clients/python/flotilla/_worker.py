@@ -2,12 +2,12 @@
 
 import asyncio
 import logging
-import math
 import os
 import secrets
 import socket
 import time
 from collections.abc import Callable
+from functools import partial
 from queue import SimpleQueue
 from threading import Lock, Thread
 from typing import Any, TypedDict
@@ -56,25 +56,28 @@ class Worker:
         self._transport = transport
         self._handler = handler
         self._loop = loop
-        self._leases = Leases(transport, f"/v1/subscriptions/{queue}/settle")
+        self._leases = Leases(transport, f"/v1/subscriptions/{queue}/settle", self.stop)
         self._ready: SimpleQueue[Lease | None] = SimpleQueue()
         self._lock = Lock()
         # Of the running jobs. The thread that removes a job from here settles it.
         self._deadlines: dict[Lease, float] = {}
         self._hung_handlers = 0
-        self._stopped_at = math.inf
+        self._stopped_at: float | None = None
         self._error: Exception | None = None
 
     def run(self, should_stop: Callable[[], bool]) -> None:
-        for task in [self._leases.keep_renewing, self._leases.keep_settling, *[self._keep_handling] * self._concurrency]:
-            self._spawn(task)
+        self._spawn(self._leases.keep_renewing)
+        for action in ("accept", "release", "reject", "defer"):
+            self._spawn(partial(self._leases.keep_settling, action))
+        for _ in range(self._concurrency):
+            self._spawn(self._keep_handling)
         receiver = self._spawn(self._keep_receiving)
         try:
             while receiver.is_alive() or self._leases:
                 if should_stop():
                     self.stop()
                 self._abandon_overdue()
-                if time.monotonic() > self._stopped_at + self._grace + FINAL_SETTLEMENT_TIMEOUT:
+                if self._is_stopping(for_at_least=self._grace + FINAL_SETTLEMENT_TIMEOUT):
                     self.stop(FlotillaError(f"no node has confirmed the last jobs of queue {self._queue}, so they may run again"))
                     break
                 time.sleep(CHECK_INTERVAL)
@@ -89,10 +92,10 @@ class Worker:
     def stop(self, error: Exception | None = None) -> None:
         """Takes no lock, so that a signal handler can call it."""
         self._error = self._error or error
-        self._stopped_at = min(self._stopped_at, time.monotonic())
+        self._stopped_at = self._stopped_at or time.monotonic()
 
-    def _is_stopping(self) -> bool:
-        return self._stopped_at < math.inf
+    def _is_stopping(self, for_at_least: float = 0) -> bool:
+        return self._stopped_at is not None and time.monotonic() >= self._stopped_at + for_at_least
 
     def _spawn(self, task: Callable[[], None]) -> Thread:
         def run() -> None:
@@ -108,6 +111,7 @@ class Worker:
 
     def _keep_receiving(self) -> None:
         failures = 0
+        detail = None
         while self._leases.wait_until(lambda: len(self._leases) < self._concurrency) and not self._is_stopping():
             query = urlencode({"max": self._concurrency - len(self._leases), "wait": f"{RECEIVE_WAIT}s", "worker": self._name})
             path = f"/v1/subscriptions/{self._queue}/receive?{query}"
@@ -121,6 +125,9 @@ class Worker:
                 time.sleep(backoff(failures))
                 continue
             failures = 0
+            if response.get("detail") not in (None, detail):
+                log.warning("queue %s gives out no jobs: %s", self._queue, response["detail"])
+            detail = response.get("detail")
             self._leases.set_duration(response["lease_ms"])
             for message in response["messages"]:
                 self._begin(message)
@@ -151,7 +158,7 @@ class Worker:
 
     def _abandon_overdue(self) -> None:
         now = time.monotonic()
-        is_grace_over = now >= self._stopped_at + self._grace
+        is_grace_over = self._is_stopping(for_at_least=self._grace)
         with self._lock:
             overdue = [lease for lease, deadline in self._deadlines.items() if is_grace_over or now >= deadline]
             for lease in overdue:

@@ -39,8 +39,7 @@ export class Client {
     readonly #timeoutMs: number;
 
     constructor(options: ClientOptions = {}) {
-        if (typeof options !== "object" || Array.isArray(options))
-            throw new TypeError("give the addresses as new Client({ url })");
+        if (typeof options !== "object" || Array.isArray(options)) throw new TypeError("give the addresses as new Client({ url })");
         const { env } = process;
         const url = options.url ?? (env.FLOTILLA_HTTP_URL || "http://127.0.0.1:7402");
         const hasToken = options.token !== undefined || options.tokenFile !== undefined;
@@ -107,8 +106,7 @@ export class Client {
                 if (!(error instanceof FlotillaError)) throw error;
                 definite &&= error.definite;
                 const delayMs = error.retryAfterMs + backoffMs(round);
-                if (!error.retryable || performance.now() + delayMs >= deadline)
-                    throw Object.assign(error, { definite, messageId });
+                if (!error.retryable || performance.now() + delayMs >= deadline) throw Object.assign(error, { definite, messageId });
                 await sleep(delayMs);
             }
         }
@@ -120,7 +118,7 @@ function encode(value: unknown): [body: string | Uint8Array, mediaType: string] 
         throw new TypeError("a payload cannot be a Blob or a Promise: await its content");
     if (value instanceof ArrayBuffer) return encode(new Uint8Array(value));
     if (ArrayBuffer.isView(value))
-        return [new Uint8Array(value.buffer, value.byteOffset, value.byteLength), "application/octet-stream"];
+        return [new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice(), "application/octet-stream"];
     if (typeof value === "string") return [value, "text/plain; charset=utf-8"];
     return [stringify(value), "application/json"];
 }

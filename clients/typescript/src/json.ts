@@ -18,7 +18,12 @@ export function parse(text: string): unknown {
 }
 
 export function stringify(payload: unknown): string {
-    const text = JSON.stringify(payload, (_, value) => (typeof value === "bigint" ? PREFIX + value : value));
+    const text = JSON.stringify(payload, (_, value) => {
+        if (value instanceof Map || value instanceof Set || (typeof value === "number" && !Number.isFinite(value))) {
+            throw new TypeError(`JSON cannot represent ${value}: convert it first`);
+        }
+        return typeof value === "bigint" ? PREFIX + value : value;
+    });
     if (text === undefined) throw new TypeError(`a payload cannot be ${typeof payload}: give bytes, a string or a JSON value`);
     return text.replace(PREFIXED, "$1");
 }

@@ -20,9 +20,11 @@ export class Leases {
         private readonly path: string,
         private readonly warn: (text: string) => void,
         private readonly onLost: (lease: Lease, reason: string) => void,
+        private readonly onRefusal: (error: Error) => void,
     ) {
         this.#renewAfter(0);
-        void this.#keepSettling();
+        // Each action has its own loop, because a settlement can wait long for its dead letter.
+        for (const action of ["accept", "release", "reject", "defer"] as const) void this.#keepSettling(action);
     }
 
     get size(): number {
@@ -47,7 +49,7 @@ export class Leases {
 
     settle(lease: Lease, settlement: Settlement): void {
         lease.settlement = settlement;
-        this.#events.emit("finished");
+        this.#events.emit(settlement.action);
     }
 
     #renewAfter(delayMs: number): void {
@@ -73,15 +75,13 @@ export class Leases {
         }
     }
 
-    async #keepSettling(): Promise<void> {
+    async #keepSettling(action: Settlement["action"]): Promise<void> {
         for (;;) {
-            const held = [...this.#held];
-            const action = held.find(({ settlement }) => settlement)?.settlement?.action;
-            if (!action) {
-                await once(this.#events, "finished");
+            const leases = [...this.#held].filter(({ settlement }) => settlement?.action === action);
+            if (leases.length === 0) {
+                await once(this.#events, action);
                 continue;
             }
-            const leases = held.filter(({ settlement }) => settlement?.action === action);
             await this.#confirm(action, leases);
             for (const lease of leases) this.#held.delete(lease);
             this.#events.emit("settled");
@@ -102,14 +102,14 @@ export class Leases {
                 return;
             } catch (error) {
                 if (!(error instanceof FlotillaError)) throw error;
-                if (action === "defer" && error.code === "INVALID_ARGUMENT") {
+                if (action === "defer" && error.status === 400) {
                     this.warn(`releasing ${leases.length} jobs, because the cluster cannot defer them: ${error.message}`);
                     return this.#confirm("release", leases);
                 }
                 this.warn(
                     `cannot ${action} ${leases.length} jobs, ${error.retryable ? "retrying" : "so they will run again"}: ${error.message}`,
                 );
-                if (!error.retryable) return;
+                if (!error.retryable) return this.onRefusal(error);
                 await sleep(backoffMs(failures));
             }
         }

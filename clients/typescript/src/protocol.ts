@@ -32,10 +32,7 @@ export type Message = {
 export type Settlement = { action: "accept" | "release" | "reject" | "defer"; reason?: string; delay?: string };
 
 export type ToSupervisor =
-    | { type: "begun"; receipt: string }
-    | { type: "done"; receipt: string; settlement: Settlement }
-    | { type: "pong" }
-    | { type: "stop" };
+    { type: "begun"; receipt: string } | { type: "done"; receipt: string; settlement: Settlement } | { type: "pong" } | { type: "stop" };
 
 export type FromSupervisor =
     | { type: "run"; message: Message; claim: Int32Array }

@@ -4,15 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parentPort, workerData } from "node:worker_threads";
 import { FlotillaError } from "./error.js";
 import { type Lease, Leases } from "./leases.js";
-import {
-    type FromSupervisor,
-    type Message,
-    newClaim,
-    type Settings,
-    type Settlement,
-    type ToSupervisor,
-    takeClaim,
-} from "./protocol.js";
+import { type FromSupervisor, type Message, newClaim, type Settings, type Settlement, type ToSupervisor, takeClaim } from "./protocol.js";
 import { ATTEMPT_TIMEOUT_MS, backoffMs, Transport } from "./transport.js";
 
 /** Short, because a stop waits for the response: it can contain leases. */
@@ -22,7 +14,7 @@ const HUNG_HANDLERS_MAX = 100;
 const GIVE_BACK: Settlement = { action: "defer", delay: "0s" };
 
 type Run = { lease: Lease; claim: Int32Array; timeout: NodeJS.Timeout };
-type Received = { messages: Message[]; lease_ms: number };
+type Received = { messages: Message[]; lease_ms: number; detail?: string };
 
 class Supervisor {
     readonly #settings: Settings;
@@ -38,7 +30,8 @@ class Supervisor {
     constructor(settings: Settings) {
         this.#settings = settings;
         this.#transport = new Transport(settings.connection);
-        this.#leases = new Leases(this.#transport, `/v1/subscriptions/${settings.queue}/settle`, warn, abort);
+        const path = `/v1/subscriptions/${settings.queue}/settle`;
+        this.#leases = new Leases(this.#transport, path, warn, abort, (error) => this.#stop(error));
     }
 
     async run(): Promise<void> {
@@ -62,6 +55,7 @@ class Supervisor {
     async #keepReceiving(): Promise<void> {
         const { queue, name, concurrency } = this.#settings;
         let failures = 0;
+        let detail: string | undefined;
         while (!this.#isStopping) {
             if (this.#hungHandlers > concurrency + HUNG_HANDLERS_MAX) {
                 throw new FlotillaError(`${this.#hungHandlers} handlers still run after their timeout: make them use job.signal`);
@@ -79,6 +73,8 @@ class Supervisor {
                     timeoutMs: RECEIVE_WAIT_MS + ATTEMPT_TIMEOUT_MS,
                 });
                 failures = 0;
+                if (received.detail && received.detail !== detail) warn(`queue ${queue} gives out no jobs: ${received.detail}`);
+                detail = received.detail;
                 this.#leases.setDuration(received.lease_ms);
                 for (const message of received.messages) await this.#begin(message);
             } catch (error) {

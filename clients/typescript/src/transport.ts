@@ -27,7 +27,7 @@ type Call = {
     deadline?: number;
 };
 
-type Problem = { code?: string; detail?: string; retryable?: boolean; definite?: boolean };
+type ErrorBody = { code?: string; detail?: string; retryable?: boolean; definite?: boolean };
 
 export class Transport {
     readonly #connection: Connection;
@@ -41,7 +41,7 @@ export class Transport {
             throw new TypeError("the address of a node must look like http://127.0.0.1:7402: correct `url` or FLOTILLA_HTTP_URL");
         }
         this.#connection = connection;
-        this.#agent = new Agent({ connect: { ...tls, timeout: ATTEMPT_TIMEOUT_MS } });
+        this.#agent = new Agent({ connect: { ...tls, timeout: ATTEMPT_TIMEOUT_MS }, bodyTimeout: ATTEMPT_TIMEOUT_MS });
         this.#credentials();
     }
 
@@ -78,29 +78,28 @@ export class Transport {
         try {
             if (tokenFile) token = readFileSync(tokenFile, "utf8");
         } catch (error) {
-            throw new FlotillaError(`cannot read the token: ${error}`, facts);
+            throw new FlotillaError(`cannot read the token: ${error}`, { ...facts, cause: error });
         }
         if (token === undefined) return {};
         if (/^[!-~]+$/.test(token.trim())) return { authorization: `Bearer ${token.trim()}` };
-        throw new FlotillaError(
-            "the token is empty or has invalid characters: give one token or API key, without the word Bearer",
-            facts,
-        );
+        throw new FlotillaError("the token is empty or has invalid characters: give one token or API key, without the word Bearer", facts);
     }
 
     async #postTo<T>(node: string, { path, body, headers, expect, timeoutMs }: Call): Promise<T> {
         let response: Response;
         let text: string;
+        const controller = new AbortController();
+        const timer = setTimeout(() => controller.abort(new Error(`timed out after ${timeoutMs} ms`)), timeoutMs);
         try {
-            const signal = AbortSignal.timeout(timeoutMs);
             response = await fetch(node + path, {
                 method: "POST",
                 body,
                 headers,
-                signal,
+                signal: controller.signal,
                 redirect: "manual",
                 dispatcher: this.#agent,
-            });
+            }).finally(() => clearTimeout(timer));
+            // A response that has begun can contain leases, so only the time between its chunks is limited.
             text = await response.text();
         } catch (error) {
             throw connectionError(node, error as Error);
@@ -108,7 +107,7 @@ export class Transport {
         const fields = parseObject(text);
         if (response.ok && expect in fields) return fields as T;
         const { status } = response;
-        const { code, detail, retryable = status === 429, definite = status >= 400 && status < 500 }: Problem = fields;
+        const { code, detail, retryable = status === 429, definite = status >= 400 && status < 500 }: ErrorBody = fields;
         const unexpected = `unexpected response with status ${status}: is ${node} the HTTP port of a Flotilla node?`;
         throw new FlotillaError(code ? `${code}: ${detail}` : unexpected, {
             code,
@@ -134,12 +133,11 @@ export function pathSegment(name: string): string {
 function connectionError(node: string, error: Error): FlotillaError {
     const { code, message } = (error.cause ?? error) as NodeJS.ErrnoException;
     if (/CERT|UNABLE_TO_VERIFY|WRONG_VERSION_NUMBER/.test(String(code))) {
-        return new FlotillaError(`cannot verify the certificate of ${node}: ${message}: check FLOTILLA_CA_FILE`, {
-            definite: true,
-        });
+        const detail = `cannot verify the certificate of ${node}: ${message}: check FLOTILLA_CA_FILE`;
+        return new FlotillaError(detail, { definite: true, cause: error });
     }
     const definite = code === "ECONNREFUSED" || code === "ENOTFOUND";
-    return new FlotillaError(`no response from ${node}: ${message || code}`, { retryable: true, definite });
+    return new FlotillaError(`no response from ${node}: ${message || code}`, { retryable: true, definite, cause: error });
 }
 
 function parseObject(text: string): object {

@@ -30,17 +30,12 @@ export class Webhook {
             throw new SignatureError("the delivery is not signed: it needs webhook-id, webhook-timestamp and webhook-signature");
         }
         if (!(/^\d+$/.test(timestamp) && Math.abs(Date.now() - Number(timestamp) * 1000) <= this.#toleranceMs)) {
-            throw new SignatureError(
-                `webhook-timestamp is not within ${this.#toleranceMs / 1000} s of the clock of this machine`,
-            );
+            throw new SignatureError(`webhook-timestamp is not within ${this.#toleranceMs / 1000} s of the clock of this machine`);
         }
         const given = signatures.split(" ").map((signature) => Buffer.from(signature));
         for (const key of this.#keys) {
-            const expected = Buffer.from(
-                `v1,${createHmac("sha256", key).update(`${id}.${timestamp}.`).update(body).digest("base64")}`,
-            );
-            if (given.some((signature) => signature.length === expected.length && timingSafeEqual(signature, expected)))
-                return id;
+            const expected = Buffer.from(`v1,${createHmac("sha256", key).update(`${id}.${timestamp}.`).update(body).digest("base64")}`);
+            if (given.some((signature) => signature.length === expected.length && timingSafeEqual(signature, expected))) return id;
         }
         throw new SignatureError("the signature is not valid: does the subscription have this secret?");
     }

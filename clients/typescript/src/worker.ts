@@ -4,6 +4,7 @@
 import { randomBytes } from "node:crypto";
 import { on } from "node:events";
 import { hostname } from "node:os";
+import { setImmediate } from "node:timers/promises";
 import { isGeneratorObject } from "node:util/types";
 import { Worker } from "node:worker_threads";
 import { FlotillaError } from "./error.js";
@@ -41,11 +42,16 @@ export async function work(connection: Connection, queue: string, handler: Handl
     // Options of the process, such as --input-type, are not valid for this file.
     const supervisor = new Worker(new URL("./supervisor.js", import.meta.url), { workerData, execArgv: [] });
     const send = (event: ToSupervisor) => supervisor.postMessage(event);
-    const removeListeners = onStop(signal, () => send({ type: "stop" }));
+    let isStopping = false;
+    const removeListeners = onStop(signal, () => {
+        isStopping = true;
+        send({ type: "stop" });
+    });
     const running = new Map<string, AbortController>();
 
     async function run(message: Message): Promise<void> {
         const { receipt } = message;
+        if (isStopping) return send({ type: "done", receipt, settlement: settlementOf(new Defer(0)) });
         const controller = new AbortController();
         running.set(receipt, controller);
         send({ type: "begun", receipt });
@@ -57,6 +63,8 @@ export async function work(connection: Connection, queue: string, handler: Handl
         for await (const [event] of on(supervisor, "message") as AsyncIterable<[FromSupervisor]>) {
             switch (event.type) {
                 case "run":
+                    // A stop may have come while the previous handler blocked the event loop.
+                    await setImmediate();
                     if (takeClaim(event.claim)) void run(event.message);
                     break;
                 case "abort":
