@@ -254,6 +254,8 @@ async fn messages_are_scheduled_over_http() {
         (&[("X-KB-ScheduledMinutes", "-10")], "whole number"),
         (&[("X-KB-ScheduledMinutes", "900000")], "366 days"),
         (&[("Flotilla-Scheduled-At", "tomorrow")], "not a time"),
+        (&[("Flotilla-Scheduled-After", "soon")], "Scheduled-After"),
+        (&[("Flotilla-Scheduled-After", "400d")], "366 days"),
     ] {
         let response = post(headers).await;
         let detail = response.json()["detail"].to_string();

@@ -131,7 +131,9 @@ pub(crate) struct NoQuery {}
     params(
         ("topic" = String, Path, description = "Name of the topic", max_length = 249, pattern = "^[A-Za-z0-9._-]+$"),
         ("X-KB-ScheduledMinutes" = Option<u32>, Header, description =
-            "Delay in minutes. Either this header or `Flotilla-Scheduled-At` is required"),
+            "Delay in minutes. This header, `Flotilla-Scheduled-After` or `Flotilla-Scheduled-At` is required"),
+        ("Flotilla-Scheduled-After" = Option<String>, Header, description =
+            "Delay with its unit, such as `90s` or `1h30m`"),
         ("Flotilla-Scheduled-At" = Option<String>, Header, description =
             "Time at which the record is published, in the format of RFC 3339 or in milliseconds since 1970"),
         ("X-KB-MessageID" = Option<String>, Header, max_length = 256, description =
