@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_config::SubscriptionSettings;
 use flotilla_protocol::{ApiError, dead_letter_topic, schedule_dead_letter_topic};
-use flotilla_state::metadata::{MetadataCommand, MetadataState, Work, WorkCommand, WorkKind};
+use flotilla_state::metadata::{
+    FormatLevel, MetadataCommand, MetadataState, Work, WorkCommand, WorkKind,
+};
 use flotilla_types::{TopicName, WorkName};
 
 use super::plan::{ChangeKind, Plan, Rules, field};
@@ -12,6 +14,7 @@ use super::wanted::{Wanted, WantedSubscription, invalid};
 use super::work::{WorkStep, about};
 use crate::api::subscriptions::{Source, hide, read_work, seal, topics, work_id, write_work};
 use crate::core::errors;
+use crate::core::metadata::leave_out_default_in_flight;
 
 /// The end offset of each partition of a topic, for subscriptions that start there.
 pub(super) type TopicEnds = BTreeMap<TopicName, BTreeMap<u32, u64>>;
@@ -29,10 +32,11 @@ impl Plan {
             let id = work_id(name.clone());
             let step = match rehearsal.work().get(&id) {
                 None => create(name, subscription, rules, rehearsal).map(Some),
-                Some(present) => update(name, present, subscription, rules).and_then(|step| {
-                    refuse_pruned_topic(&subscription.topic, before, rehearsal)?;
-                    Ok(step)
-                }),
+                Some(present) => update(name, present, subscription, rules, before.format_level())
+                    .and_then(|step| {
+                        refuse_pruned_topic(&subscription.topic, before, rehearsal)?;
+                        Ok(step)
+                    }),
             };
             match step.map_err(|error| about(&id, &error))? {
                 Some(step) => self.take_work(id, step, rehearsal)?,
@@ -54,7 +58,8 @@ fn create(
         // A topic that the manifest creates is delivered from its beginning.
         start_offsets: rules.ends.get(&wanted.topic).cloned().unwrap_or_default(),
     };
-    let config = seal(name, wanted.config.clone(), None, rules.secret_keys)?;
+    let config = leave_out_default_in_flight(wanted.config.clone(), state.format_level());
+    let config = seal(name, config, None, rules.secret_keys)?;
     let mut commands = vec![MetadataCommand::Work(WorkCommand::Create {
         id: work_id(name.clone()),
         config: write_work(&source, &config),
@@ -101,6 +106,7 @@ fn update(
     present: &Work,
     wanted: &WantedSubscription,
     rules: &Rules<'_>,
+    level: FormatLevel,
 ) -> Result<Option<WorkStep>, ApiError> {
     let (source, before) = read_work(present)?;
     let (topic, other) = (&source.topic, &wanted.topic);
@@ -110,7 +116,7 @@ fn update(
              changed: specify {topic}, or create a new subscription"
         )));
     }
-    let mut after = wanted.config.clone();
+    let mut after = leave_out_default_in_flight(wanted.config.clone(), level);
     if !wanted.named_keys.contains("paused") {
         after.config.is_paused = before.config.is_paused;
     }

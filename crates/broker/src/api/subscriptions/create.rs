@@ -17,6 +17,7 @@ use super::{parse_config, seal, topics, work_id};
 use crate::api::records::offset_at_leader;
 use crate::api::work::{CHANGE_TIMEOUT, change_with_topics, wait_until_applied};
 use crate::core::errors;
+use crate::core::metadata::leave_out_default_in_flight;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -32,7 +33,7 @@ pub(crate) async fn create_subscription(
     let topic = TopicName::parse(&request.topic)?;
     let keys = node.config.secret_keys.as_ref();
     let exact = exact_settings(&request.config)?;
-    let settings = parse_config(&exact)?;
+    let settings = leave_out_default_in_flight(parse_config(&exact)?, node.state().format_level());
     refuse_ineffective(&SubscriptionConfig::default(), &exact, &settings.config)?;
     let config = seal(&name, settings, None, keys)?;
     let partitions = node.partition_count(&topic).await?;

@@ -29,6 +29,7 @@ use crate::core::audit::Change;
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
 use crate::core::errors;
 use crate::core::majority;
+use crate::core::metadata::leave_out_default_in_flight;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 
@@ -89,6 +90,7 @@ impl SubscriptionService {
         let (source, present) = messages::read_work(work)?;
         let keys = self.node.config.secret_keys.as_ref();
         let config = altered(&present, &request)?;
+        let config = leave_out_default_in_flight(config, state.format_level());
         let written = WrittenSecrets::of_subscription(&config);
         let config = seal(&name, config, Some(&present), keys)?;
         let mut command = WorkCommand::Configure {

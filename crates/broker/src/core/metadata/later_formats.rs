@@ -198,6 +198,22 @@ impl Node {
     }
 }
 
+/// The previous release accepts the default `max_in_flight` of endpoints for a queue, and ignores it. Topics files that have it
+/// must still apply during an upgrade.
+pub(crate) fn leave_out_default_in_flight(
+    mut settings: SubscriptionSettings,
+    level: FormatLevel,
+) -> SubscriptionSettings {
+    let default = SubscriptionSettings::default().config.max_in_flight;
+    if level == QUEUES_LEVEL && settings.delivery.max_in_flight == Some(default) {
+        settings.delivery.max_in_flight = None;
+        tracing::warn!(
+            "max_in_flight={default} of a queue is not stored, because not all nodes support it yet: set it after the upgrade"
+        );
+    }
+    settings
+}
+
 /// Earlier releases cannot read such a rule, even if it is revoked.
 fn has_rules_for_owners(command: &MetadataCommand) -> bool {
     let MetadataCommand::ChangeAccess { grant, revoke } = command else {
