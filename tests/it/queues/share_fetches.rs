@@ -145,7 +145,7 @@ async fn closing_uses_an_attempt_only_without_progress() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_names_the_leader_once_and_waits_for_acknowledgements_before_it_stops() {
+async fn a_node_names_the_leader_and_waits_for_acknowledgements_before_it_stops() {
     let (mut cluster, client) = start_with_queue(3).await;
     let (node, mut member) = until("a follower names the leader", TIMEOUT, async || {
         let topic = client.admin().describe_topic(&name("jobs")).await.ok()?;

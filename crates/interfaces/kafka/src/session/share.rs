@@ -75,8 +75,8 @@ pub(crate) struct ShareSession {
 pub(crate) struct SharedTopic {
     pub(crate) partitions: BTreeSet<u32>,
     pub(crate) queue: Option<ShareQueue>,
-    /// By partition, the epoch of the latest other leader that the client was told about.
-    pub(crate) announced_epochs: BTreeMap<u32, u64>,
+    /// By partition, the epoch of the latest other leader that the client was told about, and since when.
+    pub(crate) announced: BTreeMap<u32, (u64, Instant)>,
 }
 
 /// The records on which the member works.

@@ -7,7 +7,7 @@ use flotilla_client::internal::share_groups::{
     self, OpenShareQueuesRequest, ShareLeader, ShareQueues,
 };
 use flotilla_client::{Client, ClientError, ErrorCode, NodeId, TopicId};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::acknowledgements::PartitionErrors;
 use super::heartbeat::with_message;
@@ -21,6 +21,9 @@ use crate::session::topic_ids::to_uuid;
 
 /// After this time, the queues are looked up again. That needs no other node.
 const LOOKUP_AGE_MAX: Duration = Duration::from_millis(100);
+/// For this time, a new leader is announced instead of any records. librdkafka goes on fetching while it refreshes its metadata.
+const ANNOUNCE_FOR: Duration = Duration::from_secs(1);
+const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why a topic gives no records.
 pub(super) enum TopicFailure {
@@ -118,7 +121,7 @@ pub(super) async fn look_up(
     Ok(())
 }
 
-/// The new leaders that the client has not been told about. If it stays, this node goes on serving their partitions.
+/// The new leaders that the client must be told about. If it stays nevertheless, this node goes on serving their partitions.
 ///
 /// A client that learns of a new leader drops its pending acknowledgements for that partition. So it must learn it between two
 /// batches, and not whenever it happens to refresh its metadata.
@@ -131,9 +134,13 @@ pub(super) async fn take_moves(
     for (&uuid, topic) in &session.topics {
         let others = topic.queue.iter().flat_map(|queue| &queue.other_leaders);
         for (&partition, &leader) in others {
-            if topic.partitions.contains(&partition)
-                && topic.announced_epochs.get(&partition) != Some(&leader.epoch)
-            {
+            let is_ignored = topic
+                .announced
+                .get(&partition)
+                .is_some_and(|(epoch, since)| {
+                    *epoch == leader.epoch && since.elapsed() >= ANNOUNCE_FOR
+                });
+            if topic.partitions.contains(&partition) && !is_ignored {
                 leaders.insert((uuid, partition), leader);
             }
         }
@@ -144,13 +151,20 @@ pub(super) async fn take_moves(
     match Brokers::read(call, client).await {
         Ok(known) => {
             leaders.retain(|_, leader| known.has(number(NodeId::new(leader.node))));
+            let mut is_repeated = false;
             for (&(uuid, partition), leader) in &leaders {
-                session
-                    .topics
-                    .entry(uuid)
-                    .or_default()
-                    .announced_epochs
-                    .insert(partition, leader.epoch);
+                let announced = &mut session.topics.entry(uuid).or_default().announced;
+                if announced
+                    .get(&partition)
+                    .is_some_and(|(epoch, _)| *epoch == leader.epoch)
+                {
+                    is_repeated = true;
+                } else {
+                    announced.insert(partition, (leader.epoch, Instant::now()));
+                }
+            }
+            if is_repeated {
+                sleep(ANNOUNCEMENT_INTERVAL).await;
             }
             LeaderMoves {
                 leaders,
