@@ -202,6 +202,10 @@ export interface components {
             schema_id?: number | null;
             schema_type?: string | null;
         };
+        DeferralBody: {
+            delay?: string | null;
+            receipt: string;
+        };
         DiagnosisBody: {
             findings: components["schemas"]["FindingBody"][];
         };
@@ -372,6 +376,7 @@ export interface components {
             registration_id: string;
         };
         LeasedMessageBody: {
+            alone?: boolean | null;
             /** Format: int32 */
             attempt: number;
             headers: components["schemas"]["HeaderBody"][];
@@ -822,6 +827,12 @@ export interface components {
             result: string;
             subscription: string;
         };
+        RetriesBody: {
+            next?: string | null;
+            retries: components["schemas"]["WaitingRetry"][];
+            /** Format: int64 */
+            total: number;
+        };
         RewindBody: {
             /** Format: int32 */
             hours?: number | null;
@@ -945,6 +956,8 @@ export interface components {
             status: string;
         };
         SettledBody: {
+            /** Format: int64 */
+            lease_ms: number;
             settlements: components["schemas"]["SettlementBody"][];
         };
         SettlementBody: {
@@ -954,9 +967,18 @@ export interface components {
         };
         SettlementsBody: {
             accept?: string[] | null;
+            defer?: components["schemas"]["DeferralBody"][] | null;
             reject?: components["schemas"]["RejectionBody"][] | null;
             release?: components["schemas"]["ReleaseBody"][] | null;
             renew?: string[] | null;
+        };
+        StartRetriesBody: {
+            all?: boolean | null;
+            positions?: string[] | null;
+        };
+        StartedRetriesBody: {
+            /** Format: int64 */
+            started: number;
         };
         StopCheckBody: {
             can_stop: boolean;
@@ -1016,6 +1038,8 @@ export interface components {
         };
         /** SubscriptionBody */
         Subscription: {
+            /** Format: int64 */
+            blocked_messages?: number | null;
             /** Format: double */
             caught_up_in_seconds?: number | null;
             config: {
@@ -1026,23 +1050,31 @@ export interface components {
             /** Format: int64 */
             dead_lettered?: number | null;
             /** Format: int64 */
+            delayed_messages?: number | null;
+            /** Format: int64 */
             delivered?: number | null;
             detail: string;
+            /** Format: int64 */
+            due_messages?: number | null;
             /** Format: int64 */
             held_dead_letters?: number | null;
             /** Format: int32 */
             in_flight?: number | null;
+            lag_is_complete: boolean;
             /** Format: int64 */
             lag_messages?: number | null;
             /** Format: double */
             lag_seconds?: number | null;
             last_attempts: components["schemas"]["AttemptBody"][];
+            /** Format: int64 */
+            leased_messages?: number | null;
             name: string;
             /** Format: int64 */
             node?: number | null;
             open_requests: number[];
             outcomes: components["schemas"]["RequestOutcomeBody"][];
             owner: string;
+            problem?: string | null;
             /** Format: int64 */
             refused?: number | null;
             state: string;
@@ -1125,6 +1157,7 @@ export interface components {
             config?: {
                 [key: string]: string | null;
             };
+            dry_run?: boolean;
             /** Format: int32 */
             partitions?: number | null;
         };
@@ -1229,6 +1262,18 @@ export interface components {
             skipped: number;
             /** Format: int64 */
             unverified: number;
+        };
+        WaitingRetry: {
+            /** Format: int32 */
+            attempts: number;
+            due_at?: string | null;
+            first_attempt_at?: string | null;
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            position: string;
+            redriven: boolean;
         };
     };
     responses: never;

@@ -9,6 +9,8 @@ export const deadLetterTopic = (name: string) => `${name}_errors`;
 
 /** A queue has no endpoint. Workers ask for its messages. */
 export const isQueue = ({ config }: Pick<Subscription, 'config'>) => config.delivery === 'pull';
+export const kindOf = (subscription: Pick<Subscription, 'config'>) =>
+  isQueue(subscription) ? 'queue' : 'subscription';
 
 export const subscriptionsQuery = polledList(
   '/v1/subscriptions',
@@ -20,6 +22,8 @@ export const describeSubscription = (name: string) => get<Subscription>(urlOf(na
 export const subscriptionQuery = (name: string) => polled(describeSubscription(name), POLL_MS.detail);
 export const leasesQuery = (name: string) =>
   polled(get<Bodies['LeasesBody']>(`${urlOf(name)}/leases`), POLL_MS.detail);
+export const retriesQuery = (name: string) =>
+  polled(get<Bodies['RetriesBody']>(`${urlOf(name)}/retries?limit=200`), POLL_MS.detail);
 
 export const createSubscription = (body: Bodies['NewSubscriptionBody']) =>
   write('POST', '/v1/subscriptions', body);
@@ -33,3 +37,5 @@ export const rewindSubscription = (name: string, body: Bodies['RewindBody']) =>
   write('POST', `${urlOf(name)}/rewind`, body);
 export const redriveSubscription = (name: string, body: Bodies['RedriveBody']) =>
   write<Bodies['ResultBody']>('POST', `${urlOf(name)}/redrive`, body);
+export const startRetries = (name: string, body: Bodies['StartRetriesBody']) =>
+  write<Bodies['StartedRetriesBody']>('POST', `${urlOf(name)}/retries/start`, body);

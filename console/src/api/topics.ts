@@ -17,7 +17,7 @@ export const topicQuery = (name: string) => polled(describeTopic(name), POLL_MS.
 
 export const createTopic = (topic: Bodies['NewTopicBody']) => write('POST', '/v1/topics', topic);
 export const changeTopic = (name: string, change: Bodies['TopicChangeBody']) =>
-  write('PATCH', path`/v1/topics/${name}`, change);
+  write<Topic>('PATCH', path`/v1/topics/${name}`, change);
 export const deleteTopic = (name: string) => write('DELETE', path`/v1/topics/${name}`);
 
 export const schemasQuery = (topic: string) =>

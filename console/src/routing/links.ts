@@ -15,6 +15,7 @@ export const links = {
   groups: `${CONSOLE}/groups`,
   transactions: `${CONSOLE}/transactions`,
   subscriptions: `${CONSOLE}/subscriptions`,
+  queues: `${CONSOLE}/queues`,
   scheduled: `${CONSOLE}/scheduled`,
   connectors: `${CONSOLE}/connectors`,
   services: `${CONSOLE}/services`,
@@ -29,6 +30,7 @@ export const links = {
   group: detail('groups'),
   transaction: detail('transactions'),
   subscription: detail('subscriptions'),
+  queue: detail('queues'),
   connector: detail('connectors'),
   service: detail('services'),
 

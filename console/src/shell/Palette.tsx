@@ -38,7 +38,7 @@ export function Palette({ onClose }: { onClose: () => void }) {
         aria-expanded="true"
         aria-controls="palette-options"
         aria-activedescendant={active < 0 ? undefined : optionId(active)}
-        placeholder="Page, topic, group, subscription or message id"
+        placeholder="Page, topic, group, subscription, queue or message id"
         value={input}
         onInput={(event) => {
           setInput(event.currentTarget.value);

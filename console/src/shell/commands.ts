@@ -3,11 +3,11 @@ import { connectorsQuery } from '../api/connectors';
 import { groupName, groupsQuery } from '../api/groups';
 import { servicesQuery } from '../api/services';
 import { subjectsQuery } from '../api/subjects';
-import { subscriptionsQuery } from '../api/subscriptions';
+import { kindOf, subscriptionsQuery } from '../api/subscriptions';
 import { isInternal, topicsQuery } from '../api/topics';
 import { openChange } from '../changes/change';
 import { connectorCreation } from '../pages/connectors/changes';
-import { subscriptionCreation } from '../pages/subscriptions/changes';
+import { queueCreation, subscriptionCreation } from '../pages/subscriptions/changes';
 import { topicCreation } from '../pages/topics/changes';
 import { links } from '../routing/links';
 import { navigate } from '../routing/location';
@@ -29,7 +29,7 @@ const link = (kind: string, title: string, href: string): PaletteCommand => ({
 });
 
 const ACTIONS: PaletteCommand[] = [
-  ...[topicCreation, subscriptionCreation, connectorCreation].map((change) => ({
+  ...[topicCreation, subscriptionCreation, queueCreation, connectorCreation].map((change) => ({
     kind: 'action',
     title: change.verb,
     run: () => openChange.set(change),
@@ -64,7 +64,10 @@ export function useCommands(input: string): { commands: PaletteCommand[]; isLoad
       .filter(({ name }) => !isInternal(name))
       .map(({ name }) => link('topic', name, links.topic(name))),
     ...(groups.data ?? []).map((line) => link('group', groupName(line), links.group(line.group))),
-    ...(subscriptions.data ?? []).map(({ name }) => link('subscription', name, links.subscription(name))),
+    ...(subscriptions.data ?? []).map((subscription) => {
+      const kind = kindOf(subscription);
+      return link(kind, subscription.name, links[kind](subscription.name));
+    }),
     ...(connectors.data ?? []).map(({ name }) => link('connector', name, links.connector(name))),
     ...(services.data?.services ?? []).map(({ type }) => link('service', type, links.service(type))),
     ...(subjects.data ?? []).map(({ name }) => link('subject', name, links.subject(name))),

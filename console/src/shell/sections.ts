@@ -6,6 +6,7 @@ import {
   GitCommitHorizontal as Commit,
   KeyRound,
   Layers,
+  ListTodo,
   type LucideIcon,
   MonitorSmartphone as Devices,
   Network,
@@ -31,6 +32,7 @@ import { ServicePage } from '../pages/services/ServicePage';
 import { ServicesPage } from '../pages/services/ServicesPage';
 import { SubjectPage } from '../pages/subjects/SubjectPage';
 import { SubjectsPage } from '../pages/subjects/SubjectsPage';
+import { QueuesPage } from '../pages/subscriptions/QueuesPage';
 import { SubscriptionPage } from '../pages/subscriptions/SubscriptionPage';
 import { SubscriptionsPage } from '../pages/subscriptions/SubscriptionsPage';
 import { TopicPage } from '../pages/topics/TopicPage';
@@ -63,6 +65,7 @@ export const SECTIONS: Section[] = [
   { href: links.clients,       title: 'Clients',         key: 'i', icon: Devices,       page: ClientsPage },
   { href: links.transactions,  title: 'Transactions',    key: 'x', icon: Commit,        page: TransactionsPage,  itemPage: TransactionPage },
   { href: links.subscriptions, title: 'Subscriptions',   key: 's', icon: Webhook,       page: SubscriptionsPage, itemPage: SubscriptionPage },
+  { href: links.queues,        title: 'Queues',          key: 'q', icon: ListTodo,      page: QueuesPage,        itemPage: SubscriptionPage },
   { href: links.scheduled,     title: 'Scheduled',       key: 'd', icon: CalendarClock, page: ScheduledPage },
   { href: links.connectors,    title: 'Connectors',      key: 'c', icon: DatabaseZap,   page: ConnectorsPage,    itemPage: ConnectorPage },
   { href: links.services,      title: 'Services',        key: 'v', icon: Network,       page: ServicesPage,      itemPage: ServicePage },

@@ -25,6 +25,8 @@ const STATES: Record<Exclude<Tone, 'neutral'>, string[]> = {
     'waiting-for-retry',
     'under-replicated',
     'no-members',
+    'no-workers',
+    'leases-expire',
   ],
   critical: [
     'down',
@@ -32,6 +34,7 @@ const STATES: Record<Exclude<Tone, 'neutral'>, string[]> = {
     'failing',
     'breaker-open',
     'stopped',
+    'stalled',
     'dead-lettered',
     'leaderless',
     'different',

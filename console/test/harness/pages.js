@@ -42,6 +42,7 @@ export const EMPTY_PAGES = [
   ['/topics', 'No topics'],
   ['/groups', 'No consumer groups'],
   ['/subscriptions', 'No subscriptions'],
+  ['/queues', 'No queues'],
   ['/scheduled', 'No scheduled messages'],
   ['/connectors', 'No connectors'],
   ['/services', 'No services'],

@@ -45,7 +45,7 @@ describe('a queue', () => {
 
     await link(page, 'Settings').click();
     await shows(page, 'How long a lease lasts');
-    assert.equal(await rowsOf(page, 'Settings').filter({ hasText: 'max_in_flight' }).count(), 0);
+    assert.equal(await rowsOf(page, 'Settings').filter({ hasText: 'bearer_token' }).count(), 0);
 
     await goTo(page, '/trace?message=uploads/0/1');
     await shows(page, 'not an image');
@@ -58,5 +58,36 @@ describe('a queue', () => {
 
     await goTo(page, '/subscriptions');
     await rowsOf(page, 'Subscriptions').filter({ hasText: 'none (queue)' }).waitFor();
+  });
+
+  test('a queue is in the menu, the overview and the search, and its retries can be started', async (t) => {
+    const { cluster } = suite;
+    await cluster.createTopic('letters');
+    const page = await suite.open(t, '/topics');
+    await link(page, 'Queues').click();
+    await confirm(await preview(page, 'Create queue', { Name: 'mailer', Topic: 'letters' }));
+    await cluster.publish('letters', [{ value: 'one' }, { value: 'two' }]);
+    for (const action of ['defer', 'release']) {
+      const { messages } = await cluster.call('POST', '/v1/subscriptions/mailer/receive');
+      await cluster.call('POST', '/v1/subscriptions/mailer/settle', {
+        [action]: [{ receipt: messages[0].receipt, delay: '1h' }],
+      });
+    }
+
+    await link(page, '2 delayed').click();
+    await rowsOf(page, 'Waiting retries').filter({ hasText: '0/1' }).waitFor();
+    await assertAccessible(page);
+    await confirm(await preview(page, 'Retry all now'));
+    await shows(page, 'No waiting retries');
+
+    await goTo(page, '');
+    await rowsOf(page, 'Queues')
+      .filter({ hasText: /mailer.*letters\s*2/ })
+      .waitFor();
+    await assertAccessible(page);
+    await page.keyboard.press('Control+k');
+    await page.getByPlaceholder('queue or message id').fill('queue mailer');
+    await page.getByRole('option', { name: /^mailer/ }).click();
+    await page.waitForURL('**/queues/mailer');
   });
 });

@@ -142,8 +142,9 @@ function linkOf({ code, subject }: Finding) {
   if (PARTITION_CODES.includes(code))
     return { title: 'Open partitions', href: `${links.nodes}?show=unhealthy` };
   if (!subject) return undefined;
-  const kind = subject.kind as
-    'node' | 'topic' | 'group' | 'subscription' | 'connector' | 'service' | 'transaction';
+  const kind = code.startsWith('queue-')
+    ? 'queue'
+    : (subject.kind as 'node' | 'topic' | 'group' | 'subscription' | 'connector' | 'service' | 'transaction');
   if (code === 'dead-letters') {
     const hasTab = kind === 'subscription' || kind === 'service';
     return {

@@ -18,6 +18,7 @@ import { LAG_COLUMNS, lagKey } from '../groups/lagColumns';
 import { NODE_SUMMARY_COLUMNS, nodeRows } from '../nodes/nodeColumns';
 import { Archive } from './Archive';
 import { Findings } from './Findings';
+import { Queues } from './Queues';
 
 const LAGS_SHOWN = 5;
 /** More than the chart shows, because internal topics can be among the largest. */
@@ -34,9 +35,9 @@ export function OverviewPage() {
     <Page title="Overview" actions={updated}>
       {hasCode(query.error, 'PERMISSION_DENIED') ? (
         <Empty title="Start with your topics">
-          Open your <a href={links.topics}>topics</a>, <a href={links.groups}>groups</a> or{' '}
-          <a href={links.subscriptions}>subscriptions</a>. The overview of the whole cluster needs the access
-          rule <code>describe cluster</code>.
+          Open your <a href={links.topics}>topics</a>, <a href={links.groups}>groups</a>,{' '}
+          <a href={links.queues}>queues</a> or <a href={links.subscriptions}>subscriptions</a>. The overview
+          of the whole cluster needs the access rule <code>describe cluster</code>.
         </Empty>
       ) : (
         <Loaded query={query}>{(cluster) => <Overview cluster={cluster} />}</Loaded>
@@ -81,6 +82,7 @@ function Overview({ cluster }: { cluster: Cluster }) {
           <Grid label="Largest lag" rows={lags.slice(0, LAGS_SHOWN)} columns={LAG_COLUMNS} rowKey={lagKey} />
         </Section>
       )}
+      <Queues />
       <Section title="Nodes" actions={<a href={links.nodes}>Nodes and partitions</a>}>
         <Grid
           label="Nodes"

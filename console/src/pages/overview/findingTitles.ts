@@ -13,6 +13,8 @@ const TITLES: Record<string, string> = {
   'group-stopped': 'Consumer group stopped',
   'subscription-lagging': 'Subscription behind',
   'subscription-key-not-decoded': 'Filter reads encoded keys',
+  'queue-leases-expire': 'Leases expire',
+  'share-group-has-second-queue': 'Share group has a second queue',
   'connector-lagging': 'Connector behind',
   'service-lagging': 'Service behind',
   'connector-differs': 'Topics differ from their tables',

@@ -1,4 +1,4 @@
-import { isQueue, type Subscription } from '../../api/subscriptions';
+import { isQueue, kindOf, type Subscription } from '../../api/subscriptions';
 import { Charts, HistoryChart } from '../../charts/HistoryChart';
 import { count, duration, seconds } from '../../format/numbers';
 import { oneLine, sentence, visible } from '../../format/text';
@@ -53,10 +53,27 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
             caughtUp ? `caught up in ${seconds(caughtUp)}` : `oldest: ${seconds(subscription.lag_seconds)}`
           }
         />
+        {hasWorkers && (
+          <Stat
+            label="Due"
+            value={count(subscription.due_messages)}
+            note={
+              subscription.blocked_messages
+                ? `${count(subscription.blocked_messages)} blocked by earlier ones`
+                : 'wait for a worker'
+            }
+          />
+        )}
         <Stat
           label={hasWorkers ? 'Leased' : 'In flight'}
           value={count(subscription.in_flight)}
-          note={`${count(subscription.waiting_for_retry)} wait for a retry`}
+          note={
+            hasWorkers ? (
+              <a href={links.queue(name, 'retries')}>{count(subscription.delayed_messages)} delayed</a>
+            ) : (
+              `${count(subscription.waiting_for_retry)} wait for a retry`
+            )
+          }
         />
         <Stat
           label={hasWorkers ? 'Accepted' : 'Delivered'}
@@ -71,7 +88,7 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
         <Stat
           label="Dead-lettered"
           value={count(subscription.dead_lettered)}
-          note={<a href={links.subscription(name, 'dead-letters')}>Show causes</a>}
+          note={<a href={links[kindOf(subscription)](name, 'dead-letters')}>Show causes</a>}
         />
       </Stats>
       {hasWorkers && <Workers queue={subscription} />}

@@ -12,12 +12,14 @@ import { workState } from '../workState';
 import { endpointTest, pause, resumption, subscriptionDeletion, subscriptionSettings } from './changes';
 import { DeadLetters } from './DeadLetters';
 import { Delivery } from './Delivery';
+import { Retries } from './Retries';
 import { rewind } from './rewind';
 import { QUEUE_SETTINGS, SUBSCRIPTION_SETTINGS } from './settingNotes';
 
-export function SubscriptionPage({ name, tab }: Route) {
+export function SubscriptionPage({ section, name, tab }: Route) {
   const query = useQuery(subscriptionQuery(name));
   const { data } = query;
+  const isInQueues = section === 'queues';
   const actions = data && (
     <>
       <ChangeButton change={subscriptionDeletion(data)} />
@@ -29,17 +31,24 @@ export function SubscriptionPage({ name, tab }: Route) {
   return (
     <Page
       title={name}
-      parent={{ title: 'Subscriptions', href: links.subscriptions }}
+      parent={
+        isInQueues
+          ? { title: 'Queues', href: links.queues }
+          : { title: 'Subscriptions', href: links.subscriptions }
+      }
       status={data && <StateBadge state={workState(data)} />}
       actions={actions}
     >
       <Loaded query={query}>
         {(subscription) => (
           <Tabs
-            base={links.subscription(name)}
+            base={isInQueues ? links.queue(name) : links.subscription(name)}
             current={tab}
             tabs={[
               { id: '', title: 'Delivery', content: <Delivery subscription={subscription} /> },
+              ...(isQueue(subscription)
+                ? [{ id: 'retries', title: 'Retries', content: <Retries queue={subscription} /> }]
+                : []),
               {
                 id: 'dead-letters',
                 title: 'Dead letters',

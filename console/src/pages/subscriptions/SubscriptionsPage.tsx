@@ -25,16 +25,16 @@ export const SUBSCRIPTION_COLUMNS: Column<Subscription>[] = [
   secondary(numberColumn('Oldest waiting', (subscription) => subscription.lag_seconds, seconds)),
 ];
 
-export function SubscriptionsPage() {
-  const query = useQuery(subscriptionsQuery);
+export function useDeadLetterColumn(): Column<Subscription> {
   const waiting = new Map(
     useVisibleCluster().data?.dead_letters.map((letters) => [letters.topic, letters.waiting]),
   );
-  const deadLetters = numberColumn<Subscription>(
-    'Dead letters',
-    ({ name }) => waiting.get(deadLetterTopic(name)),
-    count,
-  );
+  return numberColumn<Subscription>('Dead letters', ({ name }) => waiting.get(deadLetterTopic(name)), count);
+}
+
+export function SubscriptionsPage() {
+  const query = useQuery(subscriptionsQuery);
+  const deadLetters = useDeadLetterColumn();
   return (
     <Page title="Subscriptions" actions={<ChangeButton look="primary" change={subscriptionCreation} />}>
       <Loaded query={query}>

@@ -9,6 +9,7 @@ import {
   deleteSubscription,
   describeSubscription,
   isQueue,
+  kindOf,
   pauseSubscription,
   resumeSubscription,
   type Subscription,
@@ -47,14 +48,14 @@ function DeliveryFields() {
   );
 }
 
-export const subscriptionCreation: Change = {
-  verb: 'Create subscription',
-  title: 'Create a subscription',
+const creation = (kind: 'subscription' | 'queue'): Change => ({
+  verb: `Create ${kind}`,
+  title: `Create a ${kind}`,
   fields: (
     <>
       <Field label="Name" name="name" required />
       <Field label="Topic" name="topic" required />
-      <DeliveryFields />
+      {kind === 'subscription' && <DeliveryFields />}
       <SelectField
         label="Start"
         name="start"
@@ -77,7 +78,7 @@ export const subscriptionCreation: Change = {
     const [name, start] = [form.text('name'), form.text('start')];
     const endpoint = form.text('endpoint') || undefined;
     const config = Object.fromEntries(form.pairs('config'));
-    if (form.text('delivery') === 'pull') config.delivery = 'pull';
+    if (kind === 'queue' || form.text('delivery') === 'pull') config.delivery = 'pull';
     const messages = start === 'earliest' ? 'all stored and new messages' : 'new messages';
     const topic = (await send(describeTopic(form.text('topic')))).name;
     return {
@@ -94,11 +95,14 @@ export const subscriptionCreation: Change = {
         </>
       ),
       call: createSubscription({ name, topic, endpoint, start, config }),
-      report: () => `Created the subscription ${name}.`,
-      destination: links.subscription(name),
+      report: () => `Created the ${kindOf({ config })} ${name}.`,
+      destination: links[kindOf({ config })](name),
     };
   },
-};
+});
+
+export const subscriptionCreation = creation('subscription');
+export const queueCreation = creation('queue');
 
 export function pause({ name }: Subscription): Change {
   return {
@@ -154,10 +158,11 @@ export function endpointTest({ name, config }: Subscription): Change<Bodies['Tes
   };
 }
 
-export function subscriptionDeletion({ name, lag_messages: lag }: Subscription): Change {
+export function subscriptionDeletion({ name, config, lag_messages: lag }: Subscription): Change {
+  const kind = kindOf({ config });
   return {
     verb: 'Delete',
-    title: `Delete the subscription ${name}`,
+    title: `Delete the ${kind} ${name}`,
     right: { action: 'delete', resource: `group:${name}` },
     isDestructive: true,
     typedName: name,
@@ -169,8 +174,8 @@ export function subscriptionDeletion({ name, lag_messages: lag }: Subscription):
         </p>
       ),
       call: deleteSubscription(name),
-      report: () => `Deleted the subscription ${name}.`,
-      destination: links.subscriptions,
+      report: () => `Deleted the ${kind} ${name}.`,
+      destination: links[`${kind}s`],
     }),
   };
 }

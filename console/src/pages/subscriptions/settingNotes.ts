@@ -3,6 +3,9 @@ import type { SettingNotes } from '../../changes/Settings';
 export const SUBSCRIPTION_SETTINGS: SettingNotes = {
   delivery: { meaning: 'push to an endpoint, or pull for a queue.' },
   share_group: { meaning: 'Share group whose Kafka consumers receive from the queue.' },
+  save_expiring_unused: {
+    meaning: 'Whether a queue that has never leased a message stores expiring messages as dead letters.',
+  },
   endpoint: { meaning: 'URL that receives the messages.' },
   paused: { meaning: 'If true, nothing is delivered.' },
   pause_after_ms: { meaning: 'Time without success after which delivery pauses.' },
@@ -37,4 +40,5 @@ export const SUBSCRIPTION_SETTINGS: SettingNotes = {
 export const QUEUE_SETTINGS: SettingNotes = {
   ...SUBSCRIPTION_SETTINGS,
   attempt_timeout_ms: { meaning: 'How long a lease lasts, unless the worker renews it.' },
+  max_in_flight: { meaning: 'Messages that all workers together may hold at once.' },
 };

@@ -110,12 +110,20 @@ export function partitionIncrease(name: string): Change {
       const present = (await send(describeTopic(name))).partitions.length;
       if (partitions <= present)
         throw new Error(`the topic has ${counted(present, 'partition')}, and the number can only grow`);
+      const { warnings } = await send(changeTopic(name, { partitions, dry_run: true }));
       return {
         effect: (
-          <p>
-            The topic grows from {count(present)} to {count(partitions)} partitions. Keys can move to other
-            partitions. This cannot be undone.
-          </p>
+          <>
+            <p>
+              The topic grows from {count(present)} to {count(partitions)} partitions. Keys can move to other
+              partitions. This cannot be undone.
+            </p>
+            {warnings?.map((warning) => (
+              <Notice key={warning} tone="warning">
+                {warning}
+              </Notice>
+            ))}
+          </>
         ),
         basis: present,
         call: changeTopic(name, { partitions }),

@@ -44,7 +44,7 @@ pub struct SubscriptionBody {
     due_messages: Option<u64>,
     /// Messages of a queue that wait for the time of their next attempt.
     delayed_messages: Option<u64>,
-    /// Messages of a queue that wait for an earlier message, because of `ordering`.
+    /// Messages of a queue that wait for an earlier message, because of `ordering` or the limit of unfinished messages.
     blocked_messages: Option<u64>,
     /// Messages that the workers of a queue hold.
     leased_messages: Option<u64>,

@@ -27,7 +27,7 @@ pub struct QueueStatus {
     pub due: Option<u64>,
     /// Wait for the time of their next attempt.
     pub delayed: u64,
-    /// Wait for an earlier message, because of `ordering`.
+    /// Wait for an earlier message, because of `ordering` or the limit of unfinished messages.
     pub blocked: u64,
     pub leased: u64,
     /// The `detail` of the state explains it.

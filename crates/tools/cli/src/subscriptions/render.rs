@@ -208,7 +208,7 @@ fn queue_counts(queue: QueueStatus) -> String {
         .due
         .map_or_else(|| "an unknown number".to_owned(), |due| due.to_string());
     format!(
-        "{due} due, {} leased, {} delayed, {} blocked by ordering",
+        "{due} due, {} leased, {} delayed, {} blocked by earlier ones",
         queue.leased, queue.delayed, queue.blocked
     )
 }

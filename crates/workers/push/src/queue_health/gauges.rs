@@ -30,7 +30,7 @@ pub(crate) fn describe_metrics() {
     );
     describe_gauge!(
         BLOCKED,
-        "Messages of a queue that wait for an earlier message, because of its ordering"
+        "Messages of a queue that wait for an earlier message"
     );
     describe_gauge!(PROBLEM, "1 while a queue has this problem");
 }
