@@ -177,13 +177,7 @@ pub(crate) async fn receive(
         }
     };
     let received = state.callers.closing().run_until_cancelled(receiving).await;
-    let stopping = || {
-        Problem::of_code(
-            ErrorCode::ShuttingDown,
-            "this node is stopping: use another one".to_owned(),
-        )
-    };
-    let received = received.ok_or_else(stopping)??;
+    let received = received.ok_or_else(|| stopping(&settlements))??;
     let body = ReceivedBody {
         messages: received
             .messages
@@ -229,16 +223,17 @@ pub(crate) async fn receive(
     ),
 )]
 pub(crate) async fn settle(
+    State(state): State<HttpState>,
     UncountedCaller(caller): UncountedCaller,
     InPath(name): InPath<String>,
     InBody(body): InBody<SettlementsBody>,
 ) -> Result<(StatusCode, Json<SettledBody>), Problem> {
     let settlements = body.read()?;
-    let (outcomes, lease) = caller
-        .client
-        .queue(work_name(&name)?)
-        .settle_with_lease(&settlements)
-        .await?;
+    let queue = caller.client.queue(work_name(&name)?);
+    // Otherwise the call would be repeated on this node while it stops, and the leases would expire meanwhile.
+    let settling = queue.settle_with_lease(&settlements);
+    let settled = state.callers.closing().run_until_cancelled(settling).await;
+    let (outcomes, lease) = settled.ok_or_else(|| stopping(&settlements))??;
     let status = if are_successes(&outcomes) {
         StatusCode::OK
     } else {
@@ -341,6 +336,15 @@ impl From<LeasedMessage> for LeasedMessageBody {
             headers: record.headers.into_iter().map(HeaderBody::from).collect(),
         }
     }
+}
+
+fn stopping(settlements: &[Settlement]) -> Problem {
+    if settlements.is_empty() {
+        let detail = "this node is stopping: use another one";
+        return Problem::of_code(ErrorCode::ShuttingDown, detail.to_owned());
+    }
+    let detail = "this node is stopping, and may have stored the settlements: repeat the request on another one";
+    Problem::of_code(ErrorCode::ResultUnknown, detail.to_owned())
 }
 
 fn items<T>(list: List<T>) -> impl Iterator<Item = T> {
