@@ -95,10 +95,11 @@ async fn a_key_waits_through_releases_and_dead_letters_while_others_go_on() {
         state.lag_messages == 4
     })
     .await;
-    let [first, second] = worker.expect([("a1", 1), ("a2", 1)]).await;
-    assert_eq!([&first.id, &second.id], [&a1.id, &a2.id]);
-    worker.settle(first.accept()).await;
-    worker.settle(second.accept()).await;
+    for (value, original) in [("a1", &a1), ("a2", &a2)] {
+        let [redriven] = worker.expect([(value, 1)]).await;
+        assert_eq!(redriven.id, original.id);
+        worker.settle(redriven.accept()).await;
+    }
 
     phase("a rewind ends the leases that it overtakes");
     let rewind = || SubscriptionRequest::RewindToOffsets(BTreeMap::from([(FIRST, Offset::new(2))]));
