@@ -53,6 +53,7 @@ def install_drivers(language: str, directory: Path, binary: Path) -> list[Driver
     drivers = [Driver(language, command, workers.TESTS if language == "rust" else workers.TESTS + over_http.TESTS)]
     if language == "python":
         drivers.append(Driver("python-async", [*command, "--async"], workers.TESTS))
+        drivers.append(Driver("python-forked", command, [over_http.forked_processes_get_their_own_responses]))
     if language in ("python", "typescript"):
         drivers.append(
             Driver(f"{language}-from-git", install_from_git(language, directory), [over_http.payloads_keys_and_headers_stay_intact])

@@ -20,7 +20,7 @@ class Fixture:
         self.team = deployment.team
         self.name = f"shop.{name}"
         self.environment = environment(self.team)
-        self._driver = driver
+        self.driver = driver
         self._events = deployment.directory / f"{name}.events"
         self._log = deployment.directory / f"{name}.log"
         self._events.touch()
@@ -61,7 +61,7 @@ class Fixture:
         return self.team.request("POST", f"/v1/subscriptions/{self.name}/receive?max=10&wait=20s").json()["messages"]
 
     def run(self, *arguments: object, stdin: str = "", **variables: str) -> Any:
-        command = [*self._driver, *arguments]
+        command = [*self.driver, *arguments]
         return json.loads(self.team.host.run(command, environment=self.environment | variables, stdin=stdin, timeout=TIMEOUT_SECONDS))
 
     def expect_error(self, text: str, *arguments: object, **variables: str) -> None:
@@ -74,7 +74,7 @@ class Fixture:
 
     def start(self, *arguments: object) -> subprocess.Popen[bytes]:
         with self._events.open("ab") as events, self._log.open("ab") as log:
-            process = self.team.host.popen([*self._driver, *arguments], environment=self.environment, stdout=events, stderr=log)
+            process = self.team.host.popen([*self.driver, *arguments], environment=self.environment, stdout=events, stderr=log)
         self._processes.append(process)
         return process
 

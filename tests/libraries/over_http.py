@@ -10,6 +10,8 @@ from datetime import datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from threading import Thread
 
+from tests.deployment import Options, running
+
 from .fixture import Fixture, expect_equal
 
 
@@ -39,12 +41,21 @@ def repeated_id_is_stored_once(test: Fixture) -> None:
 
 def lost_response_causes_no_duplicate(test: Fixture) -> None:
     test.create_topic()
-    with _proxy_that_loses_responses(test) as proxy:
+    lost_ids: list[str] = []
+    with _proxy_that_loses_responses(test, lost_ids) as proxy:
         for when in ("now", "after", "at"):
-            assert test.run("publish", test.name, when, FLOTILLA_HTTP_URL=f"{proxy},{test.team.url()}")["duplicate"], when
+            stored = test.run("publish", test.name, when, FLOTILLA_HTTP_URL=f"{proxy},{test.team.url()}")
+            assert stored["id"] in lost_ids, when
     expect_equal([record["value"] for record in test.records()], ["hello"])
     scheduled = test.team.request("GET", f"/v1/scheduled?topic={test.name}").json()["messages"]
     expect_equal([round((datetime.fromisoformat(message["due"]).timestamp() - time.time()) / 60) for message in scheduled], [5, 10])
+
+
+def forked_processes_get_their_own_responses(test: Fixture) -> None:
+    """Only for Python. It needs a node without TLS, because TLS turns a shared connection into errors, which retries hide."""
+    with running(test.deployment.binary, Options()) as plain:
+        plain.team.run("topic", "create", "orders")
+        expect_equal(Fixture(plain, "forked", test.driver).run("fork", "orders"), [0, 0, 0])
 
 
 def mistakes_have_clear_errors(test: Fixture) -> None:
@@ -71,13 +82,13 @@ def webhook_accepts_only_recent_signed_deliveries(test: Fixture) -> None:
 
 
 @contextlib.contextmanager
-def _proxy_that_loses_responses(test: Fixture) -> Iterator[str]:
+def _proxy_that_loses_responses(test: Fixture, lost_ids: list[str]) -> Iterator[str]:
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             del self.headers["Host"]
             with contextlib.closing(test.team.connect()) as node:
                 node.request("POST", self.path, self.rfile.read(int(self.headers["Content-Length"])), dict(self.headers))
-                node.getresponse().read()
+                lost_ids.append(json.load(node.getresponse())["id"])
 
     with test.team.host.entered():
         server = HTTPServer(("127.0.0.1", 0), Handler)

@@ -99,6 +99,7 @@ func (l *leases) settle(settlement settlement) {
 
 func (l *leases) keepRenewing(ctx context.Context) {
 	defer l.renewals.Stop()
+	rounds := 1
 	for {
 		select {
 		case <-ctx.Done():
@@ -110,7 +111,11 @@ func (l *leases) keepRenewing(ctx context.Context) {
 			continue
 		}
 		l.renewals.Reset(duration / 3)
-		if err := l.renew(ctx, min(duration/4, attemptTimeout)); err != nil && ctx.Err() == nil {
+		// If all nodes are slow, a fixed timeout would never be enough.
+		if err := l.renew(ctx, min(time.Duration(rounds)*duration/4, attemptTimeout)); err == nil {
+			rounds = 1
+		} else if ctx.Err() == nil {
+			rounds++
 			l.logger.Warn("cannot renew leases, retrying", "error", err)
 			l.renewals.Reset(min(duration/10, time.Second))
 		}

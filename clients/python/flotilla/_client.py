@@ -44,7 +44,7 @@ class Scheduled:
 
 
 class Client:
-    """A client of one cluster, for any number of threads.
+    """A client of one cluster, for any number of threads and forked processes.
 
     `url` lists the HTTP addresses of nodes, by default those in FLOTILLA_HTTP_URL. The token and the files default to the variables
     of the command line, such as FLOTILLA_TOKEN_FILE. `timeout` limits a publish with all its retries.

@@ -70,15 +70,19 @@ class Leases:
         self._renew_now.set()
 
     def keep_renewing(self) -> None:
+        rounds = 1
         while not self._is_closed:
             with self._changed:
                 leases = [lease for lease in self._held if not lease.is_lost]
             due = time.monotonic() + self._lease_seconds / 3
             try:
                 if leases:
-                    self._renew(leases)
+                    # If all nodes are slow, a fixed timeout would never be enough.
+                    self._renew(leases, min(rounds * self._lease_seconds / 4, ATTEMPT_TIMEOUT))
+                rounds = 1
             except FlotillaError as error:
                 log.warning("cannot renew %d leases, retrying: %s", len(leases), error)
+                rounds += 1
                 due = min(due, time.monotonic() + 1)
             if self._renew_now.wait(due - time.monotonic()):
                 self._renew_now.clear()
@@ -92,8 +96,8 @@ class Leases:
                 self._held -= items.keys()
                 self._changed.notify_all()
 
-    def _renew(self, leases: list[Lease]) -> None:
-        results = self._send("renew", [lease.receipt for lease in leases], min(self._lease_seconds / 4, ATTEMPT_TIMEOUT))
+    def _renew(self, leases: list[Lease], timeout: float) -> None:
+        results = self._send("renew", [lease.receipt for lease in leases], timeout)
         for lease, result in zip(leases, results, strict=True):
             if result["outcome"] != "settled" and not lease.is_settling:
                 log.warning("job %s has lost its lease: %s", lease.call.job.id, result.get("detail"))

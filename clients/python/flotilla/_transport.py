@@ -1,6 +1,7 @@
 """Sends requests to the nodes of a cluster, and moves to the next node when one fails."""
 
 import math
+import os
 import random
 import re
 import ssl
@@ -41,11 +42,11 @@ class Transport:
         self._token = token
         self._credentials()
         self._current = 0
-        # With a limit, handlers that publish could delay the renewal of their leases.
-        self._http = httpx.Client(verify=tls, limits=httpx.Limits(max_connections=None, max_keepalive_connections=64))
+        self._tls = tls
+        self._pools: dict[int, httpx.Client] = {}
 
     def close(self) -> None:
-        self._http.close()
+        self._pool().close()
 
     def post(self, path: str, body: bytes, headers: Mapping[str, str], *, expect: str, timeout: float, deadline: float = math.inf) -> Any:
         """Tries each node once, for `timeout` seconds. Returns the JSON of the response, which has the field `expect`."""
@@ -70,6 +71,12 @@ class Transport:
         errors[-1].retryable = any(error.retryable for error in errors)
         raise errors[-1]
 
+    def _pool(self) -> httpx.Client:
+        """Each process has its own. On an inherited connection, a forked child would read the responses to other processes."""
+        # With a limit, handlers that publish could delay the renewal of their leases.
+        limits = httpx.Limits(max_connections=None, max_keepalive_connections=64)
+        return self._pools.get(os.getpid()) or self._pools.setdefault(os.getpid(), httpx.Client(verify=self._tls, limits=limits))
+
     def _credentials(self) -> dict[str, str]:
         # The file may be in the middle of a rotation, so both errors are retryable.
         try:
@@ -85,7 +92,7 @@ class Transport:
 
     def _post_to(self, node: str, path: str, body: bytes, headers: Mapping[str, str], expect: str, timeout: float) -> Any:
         try:
-            response = self._http.post(node + path, content=body, headers=headers, timeout=timeout)
+            response = self._pool().post(node + path, content=body, headers=headers, timeout=timeout)
         except httpx.RequestError as error:
             if _is_untrusted(error):
                 raise FlotillaError(f"cannot verify the certificate of {node}: {error}: check FLOTILLA_CA_FILE", definite=True) from error

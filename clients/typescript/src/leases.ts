@@ -13,6 +13,7 @@ export class Leases {
     readonly #held = new Set<Lease>();
     readonly #events = new EventEmitter();
     #leaseMs = 30_000;
+    #renewalRounds = 1;
     #renewal?: NodeJS.Timeout;
 
     constructor(
@@ -63,7 +64,9 @@ export class Leases {
         if (leases.length === 0) return;
         try {
             const receipts = leases.map(({ receipt }) => receipt);
-            const results = await this.#send("renew", receipts, Math.min(this.#leaseMs / 4, ATTEMPT_TIMEOUT_MS));
+            // If all nodes are slow, a fixed timeout would never be enough.
+            const results = await this.#send("renew", receipts, Math.min((this.#renewalRounds * this.#leaseMs) / 4, ATTEMPT_TIMEOUT_MS));
+            this.#renewalRounds = 1;
             for (const [index, lease] of leases.entries()) {
                 if (results[index].outcome === "settled" || lease.settlement) continue;
                 lease.isLost = true;
@@ -71,6 +74,7 @@ export class Leases {
             }
         } catch (error) {
             this.warn(`cannot renew ${leases.length} leases, retrying: ${error}`);
+            this.#renewalRounds++;
             this.#renewAfter(Math.min(this.#leaseMs / 10, 1000));
         }
     }

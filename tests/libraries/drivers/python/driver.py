@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+import multiprocessing
 import os
 import signal
 import sys
@@ -105,6 +106,21 @@ def publish(client: Client, topic: str, when: str, message_id: str | None = None
     emit({"id": stored.id, "duplicate": stored.duplicate})
 
 
+def publish_from_forks(client: Client, topic: str) -> None:
+    def publish_own_ids() -> None:
+        for message_id in (f"{os.getpid()}-{index}" for index in range(5)):
+            published = client.publish(topic, "hello", id=message_id)
+            assert published.id == message_id, published
+
+    publish_own_ids()
+    children = [multiprocessing.get_context("fork").Process(target=publish_own_ids) for _ in range(3)]
+    for child in children:
+        child.start()
+    for child in children:
+        child.join()
+    emit([child.exitcode for child in children])
+
+
 def is_valid(webhook: Webhook, body: str, headers: dict[str, str]) -> bool:
     try:
         webhook.verify(body.encode(), headers)
@@ -120,6 +136,8 @@ match sys.argv[1:]:
         relay(Client(), *arguments)
     case ["publish", *arguments]:
         publish(Client(), *arguments)
+    case ["fork", topic]:
+        publish_from_forks(Client(), topic)
     case ["verify", *secrets]:
         emit([is_valid(Webhook(*secrets), **delivery) for delivery in json.load(sys.stdin)])
     case _:
