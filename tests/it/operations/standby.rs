@@ -55,18 +55,21 @@ async fn start_with_prices(archive: &Path, cleanup_policy: &str) -> Cluster {
     let price = |number| {
         ProducerRecord::new(name("prices"), format!("{number:>10000}")).key(format!("{number}"))
     };
-    write(client, (0..PRICES).map(price).collect()).await;
+    write(client, (1..PRICES).map(price).collect()).await;
+    wait_for_point(&primary).await;
+    write(client, vec![price(PRICES)]).await;
     publish(client, vec![order("first")]).await;
     wait_for_point(&primary).await;
     primary
 }
 
-/// No listing shows this damage.
-fn damage_first_prices(archive: &Path) {
-    let object = files(&archive.join("records")).into_iter().min().unwrap();
-    let mut bytes = fs::read(&object).unwrap();
-    bytes[100] ^= 1;
-    fs::write(object, bytes).unwrap();
+/// Damages the first extent of each object, because compaction replaces objects. No listing shows this damage.
+fn damage_prices(archive: &Path) {
+    for object in files(&archive.join("records")) {
+        let mut bytes = fs::read(&object).unwrap();
+        bytes[100] ^= 1;
+        fs::write(object, bytes).unwrap();
+    }
 }
 
 async fn hand_over(primary: &Cluster, standby: &Cluster) -> String {
@@ -244,7 +247,7 @@ async fn handover_survives_a_damaged_object_and_a_dead_node() {
     // This is refused, but only when all nodes have agreed on the format level.
     expect(&standby, "archive check", "is a standby").await;
     standby.node_mut(standby.nodes()[2].id()).kill();
-    damage_first_prices(archive);
+    damage_prices(archive);
 
     let printed = hand_over(&primary, &standby).await;
     assert!(printed.contains("has everything"), "{printed}");
@@ -266,7 +269,7 @@ async fn failed_promotion_cancels_its_handover() {
         start_standby(archive)
     );
     expect(&primary, "cluster handover", "the final point is saved").await;
-    damage_first_prices(archive);
+    damage_prices(archive);
 
     let printed = command(
         &primary,
@@ -287,7 +290,7 @@ async fn damage_is_confined_to_its_records_and_named() {
     let archive = &directory.path().join("archive");
     let mut primary = start_with_prices(archive, "compact").await;
     primary.kill_all();
-    damage_first_prices(archive);
+    damage_prices(archive);
     let standby = start_standby(archive).await;
     let point_count = files(&archive.join("points")).len();
     run(&standby, "restore --take-over --from", archive, 1).await;

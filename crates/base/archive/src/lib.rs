@@ -34,8 +34,8 @@ mod writer;
 pub use blob::read_blob;
 pub use block::{ArchivedBatch, read_extent};
 pub use checks::{
-    Scrubbed, compare, confirm, describe_damage, find_absent, find_lost_base, includes, is_mended,
-    partition_of, scrub_next, sweep, verify_additions, verify_local,
+    Scrubbed, add_damage, compare, confirm, describe_damage, find_absent, find_lost_base, includes,
+    is_mended, partition_of, scrub_next, sweep, verify_additions, verify_local,
 };
 pub use error::ArchiveError;
 pub use flotilla_protocol::internal::v1::{
@@ -46,4 +46,4 @@ pub use loading::{Load, Target, image_parts, load_topics, restored_topic};
 pub use reader::Reader;
 pub use source::Source;
 pub use store::{ArchiveCredentials, ArchiveLocation, ArchiveStore};
-pub use writer::{Round, Writer, WriterConfig, add_damage, is_ahead, partitions_of, test_rights};
+pub use writer::{Round, Writer, WriterConfig, is_ahead, partitions_of, test_rights};

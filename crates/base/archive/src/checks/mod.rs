@@ -17,6 +17,9 @@ pub use self::sweep::{find_absent, sweep};
 pub use self::verification::{verify_additions, verify_local};
 use crate::{ArchiveError, Extent, Point};
 
+/// A partition has at most this many entries in the damage of a point. A later check finds the others again.
+const DAMAGE_PER_PARTITION_MAX: usize = 4;
+
 /// `None` for an object without records.
 pub fn partition_of(damage: &Damage) -> Option<PartitionId> {
     (damage.topic_id != 0).then(|| PartitionId {
@@ -31,6 +34,27 @@ pub fn includes(known: &Damage, found: &Damage) -> bool {
         && partition_of(known) == partition_of(found)
         && known.start_offset <= found.start_offset
         && found.end_offset <= known.end_offset
+}
+
+/// Keeps a few entries for each partition, among them the first and the last one.
+pub fn add_damage(known: &mut Vec<Damage>, found: Damage) {
+    let partition = (found.topic_id, found.partition);
+    let is_neighbour = |other: &Damage| (other.topic_id, other.partition) == partition;
+    if known.iter().any(|other| includes(other, &found)) {
+        return;
+    }
+    if known.iter().filter(|other| is_neighbour(other)).count() == DAMAGE_PER_PARTITION_MAX {
+        // The first and the last entry stay, because a repair copies everything between them.
+        let mut own: Vec<_> = known
+            .extract_if(.., |other| is_neighbour(other))
+            .chain([found])
+            .collect();
+        own.sort_by_key(|damage| (damage.start_offset, damage.end_offset));
+        own.remove(own.len() - 2);
+        known.extend(own);
+        return;
+    }
+    known.push(found);
 }
 
 /// Names the damaged records of each partition of the point. Not all records between the first and the last one need be damaged.

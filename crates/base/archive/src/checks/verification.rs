@@ -3,10 +3,10 @@
 use flotilla_protocol::internal::v1::Damage;
 use futures::{StreamExt, stream};
 
-use super::damage_of;
+use super::{add_damage, damage_of};
 use crate::blob::ObjectName;
 use crate::index::{read_extents, saved_partitions};
-use crate::{ArchiveError, ArchiveStore, Extent, Point, SavedPartition, add_damage, saved_bytes};
+use crate::{ArchiveError, ArchiveStore, Extent, Point, SavedPartition, saved_bytes};
 
 /// Number of partitions that are read at the same time.
 const PARTITIONS_MAX: usize = 4;

@@ -20,7 +20,6 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
 use self::anchor::Anchor;
-pub use self::next_point::add_damage;
 use self::partition::{Copied, PartitionWriter, RoundContext};
 use self::patches::Patches;
 use self::plan::{Trust, estimate_bytes};
@@ -29,7 +28,7 @@ use crate::blob::{METADATA, NewObject};
 use crate::index::saved_in;
 use crate::points::history::{self, Step, millis};
 use crate::points::{self, Head};
-use crate::{ArchiveError, ArchiveStore, Point, Source, partition_of};
+use crate::{ArchiveError, ArchiveStore, Point, Source, add_damage, partition_of};
 
 /// Number of partitions that are read concurrently.
 const PARTITIONS_MAX: usize = 4;

@@ -8,10 +8,7 @@ use flotilla_protocol::v1;
 
 use crate::limits::DELETED_TOPICS_MAX;
 use crate::simulated::Defect;
-use crate::{Point, SavedTopic, includes};
-
-/// A partition has at most this many entries in the damage of a point. A later check finds the others again.
-const DAMAGE_PER_PARTITION_MAX: usize = 4;
+use crate::{Point, SavedTopic};
 
 /// Without partitions.
 pub(super) fn topics(cut: &v1::Cut) -> BTreeMap<u64, SavedTopic> {
@@ -60,27 +57,6 @@ pub(super) fn deleted_topics(
     all.sort_by_key(|(_, point)| point.number);
     all.drain(..all.len().saturating_sub(DELETED_TOPICS_MAX));
     all.into_iter().collect()
-}
-
-/// Keeps a few entries for each partition, among them the first and the last one.
-pub fn add_damage(known: &mut Vec<Damage>, found: Damage) {
-    let partition = (found.topic_id, found.partition);
-    let is_neighbour = |other: &Damage| (other.topic_id, other.partition) == partition;
-    if known.iter().any(|other| includes(other, &found)) {
-        return;
-    }
-    if known.iter().filter(|other| is_neighbour(other)).count() == DAMAGE_PER_PARTITION_MAX {
-        // The first and the last entry stay, because a repair copies everything between them.
-        let mut own: Vec<_> = known
-            .extract_if(.., |other| is_neighbour(other))
-            .chain([found])
-            .collect();
-        own.sort_by_key(|damage| (damage.start_offset, damage.end_offset));
-        own.remove(own.len() - 2);
-        known.extend(own);
-        return;
-    }
-    known.push(found);
 }
 
 /// What is left of the damage after a round has copied the records from `copied_from` on again.
