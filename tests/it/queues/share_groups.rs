@@ -391,11 +391,7 @@ async fn tools_show_and_keep_the_configuration_of_a_declared_queue() {
 
     phase("a group with its name is a finding");
     Member::join(connect().await, "work").await.unwrap();
-    let doctor = flotilla(
-        &["--bootstrap", &cluster.bootstrap_argument(), "doctor"],
-        "",
-    )
-    .await;
+    let doctor = flotilla(&[&cluster.bootstrap_argument(), "doctor"], "").await;
     assert!(
         doctor.stdout.contains("share_group=work"),
         "{}",
