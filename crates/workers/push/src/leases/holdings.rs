@@ -32,7 +32,7 @@ const GRACE_MIN: Duration = Duration::from_secs(5);
 const GRACE_MAX: Duration = Duration::from_secs(60);
 /// Leases of this age are saved, at this interval. Faster jobs cost no write.
 const SAVE_AFTER: Duration = Duration::from_millis(100);
-/// The delivery runs at least once a second. After a gap of this length, the process was frozen, and no worker could renew.
+/// Expiries are checked at least once a second. After such a gap, the node was frozen or cut off, so leases are extended.
 const FREEZE_MIN: Duration = Duration::from_secs(2);
 const GIVEN_UP_MAX: usize = 1_024;
 

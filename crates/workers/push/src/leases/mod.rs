@@ -60,7 +60,7 @@ use crate::reading::Reading;
 use crate::select::select;
 use crate::settings::Settings;
 
-/// How often calls that wait check whether the ownership is confirmed again.
+/// How often a queue with calls or leases checks whether the ownership is confirmed again.
 const OWNERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) struct Leases {
@@ -186,13 +186,14 @@ impl Leases {
 
     /// When a lease expires or is saved, a call has waited long enough, or the next lease may be allowed.
     pub(crate) fn wakes_at(&self) -> Option<Instant> {
-        let awaits_ownership = self.has_receivers() && !self.is_sole_owner();
+        if !self.is_sole_owner() && (self.has_receivers() || self.count() > 0) {
+            return Some(Instant::now() + OWNERSHIP_POLL_INTERVAL);
+        }
         let times = [
             self.holdings.wakes_at(),
             self.receivers.next_deadline(),
             self.outbox.next_deadline(),
             self.waits_for_rate().then(|| self.pace.next_start()),
-            awaits_ownership.then(|| Instant::now() + OWNERSHIP_POLL_INTERVAL),
         ];
         times.into_iter().flatten().min()
     }
@@ -334,6 +335,10 @@ impl Leases {
         backlog: &Backlog,
         terms: Terms,
     ) -> Option<(EndedLease, Lease)> {
+        // Workers may not reach a node that does not reach its coordinator.
+        if !self.is_sole_owner() {
+            return None;
+        }
         let expired = self.holdings.take_expired(backlog, terms)?;
         self.meters.expired.increment(1);
         Some(expired)
