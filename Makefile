@@ -384,10 +384,10 @@ test-go: dev ## Test all Go modules with real nodes, and install them from a loc
 	done
 
 .PHONY: test-libraries
-test-libraries: $(NODE_TARGET) ## Install the libraries of all four languages, and test them on the reference deployment (needs root)
+test-libraries: $(NODE_TARGET) ## Install the libraries of all four languages, and test them on the reference deployment (QUICK=1; needs root)
 	@.ci/languages --without-java iproute2 git
 	@.ci/timed "build of the driver" $(BUILD_DRIVER) --example queue_driver
-	@python3 -B -m tests.libraries $(NODE_DIRECTORY)/flotilla
+	@python3 -B -m tests.libraries $(NODE_DIRECTORY)/flotilla $(if $(QUICK),--quick)
 
 .PHONY: test-kafka
 test-kafka: $(NODE_TARGET) ## Write and read with Kafka's clients for Java, Go, Node.js and Python on the reference deployment, while a node is killed (CLIENTS=go,node; needs root)

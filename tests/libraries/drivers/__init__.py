@@ -24,7 +24,7 @@ def install(language: str, directory: Path, binary: Path) -> list[str]:
 
 
 def install_from_git(language: str, directory: Path) -> list[str]:
-    """The same for Python or TypeScript, from a repository with the present files. The tree of the gate is no clone."""
+    """The same for Python or TypeScript, from a new repository with the present files. pip cannot use a shallow clone."""
     project = _create_project(language, directory / f"{language}-from-git")
     repository = project / "repository"
     shutil.copytree(ROOT / "clients", repository / "clients")

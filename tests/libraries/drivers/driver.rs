@@ -133,6 +133,7 @@ async fn handle(job: QueueJob) -> Result<(), HandlerError> {
 
 #[expect(clippy::disallowed_methods, reason = "it stands for blocking work")]
 fn block(time: Duration) {
+    // The duration of the job is the subject of the test.
     std::thread::sleep(time);
 }
 
