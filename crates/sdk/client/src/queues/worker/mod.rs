@@ -1,6 +1,6 @@
 //! A worker: receives as many messages as it has free slots, runs a handler for each, renews the leases, and settles.
 //!
-//! At most one receive, and one call for each action, are open at a time, and none waits for another.
+//! A few receives, and one call for each action, can be open at a time. Only one receive waits for messages.
 
 mod calls;
 mod handler;
@@ -23,7 +23,7 @@ use self::calls::{CALL_TIMEOUT, Calls, is_permanent};
 use self::handler::{Handler, handle};
 pub use self::handler::{HandlerError, QueueJob};
 pub use self::options::WorkerOptions;
-use self::slots::Slots;
+use self::slots::{Demand, Slots};
 use super::{Queue, Received, Settlement, SettlementOutcome};
 use crate::{ClientError, deadline};
 
@@ -37,7 +37,6 @@ struct Worker<'a> {
     slots: Slots,
     handlers: FuturesUnordered<BoxFuture<'static, Settlement>>,
     open_calls: FuturesUnordered<BoxFuture<'a, Response>>,
-    is_receiving: bool,
     /// The actions that have an open call.
     settling: Vec<Action>,
     is_renewing: bool,
@@ -53,7 +52,7 @@ struct Worker<'a> {
 
 /// The result of a call, with the settlements that it has carried.
 enum Response {
-    Received(Vec<Settlement>, Result<Received, ClientError>),
+    Received(Demand, Result<Received, ClientError>),
     Settled(
         Action,
         Vec<Settlement>,
@@ -77,7 +76,6 @@ pub(super) async fn run(
         slots: Slots::new(options.concurrency),
         handlers: FuturesUnordered::new(),
         open_calls: FuturesUnordered::new(),
-        is_receiving: false,
         settling: Vec::new(),
         is_renewing: false,
         lease: Duration::ZERO,
@@ -92,7 +90,7 @@ pub(super) async fn run(
 
 impl Worker<'_> {
     async fn run(mut self, mut stop: BoxFuture<'_, ()>) -> Result<(), ClientError> {
-        while self.stopped_at.is_none() || self.is_receiving || !self.slots.is_empty() {
+        while self.stopped_at.is_none() || !self.slots.is_empty() {
             if self.stopped_at.is_none() {
                 self.start_handlers();
                 self.send_receive();
@@ -110,7 +108,7 @@ impl Worker<'_> {
                 () = wait_until(self.renew_at), if !self.is_renewing => self.send_renewals(),
                 Some(settlement) = self.handlers.next() => self.slots.finish(settlement),
                 Some(response) = self.open_calls.next() => match response {
-                    Response::Received(settlements, result) => self.on_received(settlements, result),
+                    Response::Received(demand, result) => self.on_received(demand, result),
                     Response::Settled(action, settlements, result) => self.on_settled(action, settlements, result),
                     Response::Renewed(renewals, result) => self.on_renewed(&renewals, result),
                 },
@@ -134,14 +132,11 @@ impl Worker<'_> {
     }
 
     fn send_receive(&mut self) {
-        if !self.is_receiving
-            && let Some((count, settlements)) = self.slots.take_demand()
-        {
-            self.is_receiving = true;
+        if let Some(demand) = self.slots.take_demand() {
             let calls = self.calls;
             self.open_calls.push(Box::pin(async move {
-                let result = calls.receive(count, &settlements).await;
-                Response::Received(settlements, result)
+                let result = calls.receive(demand.count(), &demand.acceptances).await;
+                Response::Received(demand, result)
             }));
         }
     }
@@ -174,8 +169,8 @@ impl Worker<'_> {
         }));
     }
 
-    fn on_received(&mut self, settlements: Vec<Settlement>, result: Result<Received, ClientError>) {
-        self.is_receiving = false;
+    fn on_received(&mut self, demand: Demand, result: Result<Received, ClientError>) {
+        let settlements = self.slots.end_demand(demand);
         match result {
             Ok(received) => {
                 self.slots.on_settled(&settlements, &received.outcomes);

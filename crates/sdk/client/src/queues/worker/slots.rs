@@ -10,9 +10,14 @@ use crate::{LeasedMessage, Settlement, SettlementOutcome};
 
 /// Limits the size of a call.
 const BATCH_MAX: usize = QUEUE_RECEIVE_MESSAGES_MAX as usize;
+/// With more open receives, acceptances are collected for a call of their own.
+const RECEIVES_MAX: usize = 8;
 
 pub(super) struct Slots {
     capacity: usize,
+    open_receives: usize,
+    /// Free slots that these receives may fill.
+    reserved: usize,
     /// By receipt.
     leases: HashMap<String, Lease>,
     unstarted: Vec<LeasedMessage>,
@@ -27,10 +32,25 @@ struct Lease {
     lost: CancellationToken,
 }
 
+/// An open receive.
+pub(super) struct Demand {
+    /// The queue stores these first, which frees their slots.
+    pub(super) acceptances: Vec<Settlement>,
+    reserved: usize,
+}
+
+impl Demand {
+    pub(super) fn count(&self) -> u32 {
+        (self.acceptances.len() + self.reserved) as u32
+    }
+}
+
 impl Slots {
     pub(super) fn new(capacity: usize) -> Self {
         Self {
             capacity,
+            open_receives: 0,
+            reserved: 0,
             leases: HashMap::new(),
             unstarted: Vec::new(),
             unsent: Vec::new(),
@@ -38,25 +58,40 @@ impl Slots {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.leases.is_empty()
+        self.leases.is_empty() && self.open_receives == 0
     }
 
-    /// How many messages to ask for, and the acceptances to send along. The queue stores these first, which frees their slots.
-    pub(super) fn take_demand(&mut self) -> Option<(u32, Vec<Settlement>)> {
-        let is_full = self.leases.len() >= self.capacity
-            && self
-                .unsent
-                .iter()
-                .all(|settlement| settlement.action() != Action::Accept);
-        if is_full || self.leases.values().any(|lease| lease.is_alone) {
+    /// The next receive. One with acceptances does not wait for the others, so that a slot is idle for only one call.
+    pub(super) fn take_demand(&mut self) -> Option<Demand> {
+        if self.open_receives == RECEIVES_MAX || self.holds_alone() {
             return None;
         }
-        let settlements = self.take_unsent(Action::Accept);
-        let free = (self.capacity + settlements.len()).saturating_sub(self.leases.len());
-        Some((free.min(BATCH_MAX) as u32, settlements))
+        let acceptances = self.take_unsent(Action::Accept);
+        let free = self
+            .capacity
+            .saturating_sub(self.leases.len() + self.reserved);
+        if acceptances.is_empty() && (free == 0 || self.reserved > 0) {
+            return None;
+        }
+        let reserved = free.min(BATCH_MAX - acceptances.len());
+        self.reserved += reserved;
+        self.open_receives += 1;
+        Some(Demand {
+            acceptances,
+            reserved,
+        })
+    }
+
+    /// The receive has returned. Returns its acceptances.
+    pub(super) fn end_demand(&mut self, demand: Demand) -> Vec<Settlement> {
+        self.reserved -= demand.reserved;
+        self.open_receives -= 1;
+        demand.acceptances
     }
 
     pub(super) fn add(&mut self, message: LeasedMessage) {
+        // Two such messages would wait for each other.
+        let is_second_alone = message.is_alone && self.holds_alone();
         let lease = Lease {
             id: message.id.clone(),
             is_alone: message.is_alone,
@@ -64,15 +99,20 @@ impl Slots {
             lost: CancellationToken::new(),
         };
         self.leases.insert(message.receipt.clone(), lease);
-        self.unstarted.push(message);
+        if is_second_alone {
+            self.finish(message.defer());
+        } else {
+            self.unstarted.push(message);
+        }
     }
 
     /// The messages that can start now, each with the signal of a lost lease.
     pub(super) fn take_startable(&mut self) -> Vec<(LeasedMessage, CancellationToken)> {
         let leases = &self.leases;
+        let is_only_one = leases.len() == 1 && self.open_receives == 0;
         let startable = self
             .unstarted
-            .extract_if(.., |message| !message.is_alone || leases.len() == 1);
+            .extract_if(.., |message| !message.is_alone || is_only_one);
         startable
             .map(|message| {
                 let lost = leases[&message.receipt].lost.clone();
@@ -165,6 +205,10 @@ impl Slots {
         }
     }
 
+    fn holds_alone(&self) -> bool {
+        self.leases.values().any(|lease| lease.is_alone)
+    }
+
     fn take_unsent(&mut self, action: Action) -> Vec<Settlement> {
         let wanted = self
             .unsent
@@ -204,13 +248,18 @@ mod tests {
 
     proptest! {
         #[test]
-        fn leases_fit_the_slots_and_a_suspect_runs_alone(steps in prop::collection::vec((0..3_u8, any::<bool>()), 0..60)) {
+        fn leases_fit_the_slots_and_a_suspect_runs_alone(steps in prop::collection::vec((0..4_u8, any::<bool>()), 0..60)) {
             let mut slots = Slots::new(3);
             let mut running: Vec<LeasedMessage> = Vec::new();
+            let mut demands: Vec<Demand> = Vec::new();
             let mut received = 0;
             let mut settled = 0;
             for (step, choice) in steps {
-                if step == 0 && let Some((free, settlements)) = slots.take_demand() {
+                if step == 3 {
+                    demands.extend(slots.take_demand());
+                } else if step == 0 && let Some(demand) = demands.pop() {
+                    let free = demand.count();
+                    let settlements = slots.end_demand(demand);
                     prop_assert!(free > 0);
                     slots.on_settled(&settlements, &[]);
                     settled += settlements.len();
