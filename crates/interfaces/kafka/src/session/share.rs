@@ -61,6 +61,8 @@ pub(crate) struct ShareSession {
     pub(crate) watchable: Vec<String>,
     /// Those of them that have not responded, with the time at which they are asked again.
     pub(crate) silent: BTreeMap<String, Instant>,
+    /// When the client was last told about a new leader.
+    pub(crate) announced_at: Option<Instant>,
     pub(crate) refuses_renewals: bool,
     /// It includes expired leases, because a late acceptance can still count.
     pub(crate) held: BTreeMap<RecordPosition, HeldRecord>,
@@ -122,6 +124,7 @@ impl ShareSession {
             looked_up_at: None,
             watchable: Vec::new(),
             silent: BTreeMap::new(),
+            announced_at: None,
             refuses_renewals: false,
             held: BTreeMap::new(),
             batch: None,

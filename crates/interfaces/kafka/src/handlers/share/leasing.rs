@@ -9,7 +9,7 @@ use flotilla_client::Client;
 use flotilla_client::internal::share_groups::{
     self, QUEUE_LEASES_MAX, ReceiveRequest, ReceiveResponse,
 };
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::acknowledgements::PartitionErrors;
 use super::batches::Acquired;
@@ -29,8 +29,11 @@ const ROUND_MIN: Duration = Duration::from_millis(100);
 const OVERTIME_MAX: Duration = Duration::from_secs(4);
 const BUSY_WAIT_MIN: Duration = Duration::from_millis(2);
 const BUSY_WAIT_MAX: Duration = Duration::from_millis(250);
-/// The wait at a node that stops. A client that asks one node at a time must go on to the others.
-const DRAINING_WAIT: Duration = Duration::from_millis(20);
+/// The wait at a node that leases nothing for now. A client that asks one node at a time must go on to the others.
+const SHORT_WAIT: Duration = Duration::from_millis(20);
+/// For this time after a new leader was announced, nothing is leased. Leaders move in bursts, and a client that is still refreshing
+/// its metadata would find the next move during its batch.
+const PAUSE_AFTER_MOVE: Duration = Duration::from_millis(400);
 
 #[derive(Clone, Copy)]
 pub(super) struct FetchLimits {
@@ -83,7 +86,7 @@ pub(super) async fn lease(
         None
     };
     let busy = busy_since.map(|since| busy_wait(since.elapsed()));
-    let draining = shares.drain.begun.is_cancelled().then_some(DRAINING_WAIT);
+    let draining = shares.drain.begun.is_cancelled().then_some(SHORT_WAIT);
     if let Some(wait) = busy.or(draining) {
         sleep_until(limits.deadline.min(limits.arrived_at + wait)).await;
         return Ok(Leased::default());
@@ -145,6 +148,13 @@ impl Leasing<'_> {
     }
 
     async fn run_round(&mut self, end: Instant) -> Result<Round, ResponseError> {
+        let is_pausing = self
+            .session
+            .announced_at
+            .is_some_and(|at| at.elapsed() < PAUSE_AFTER_MOVE);
+        if is_pausing {
+            sleep(SHORT_WAIT).await;
+        }
         let leased = &mut self.leased;
         queues::look_up(self.call, self.client, self.session, &mut leased.errors).await?;
         leased.moves = queues::take_moves(self.call, self.client, self.session).await;
@@ -155,7 +165,11 @@ impl Leasing<'_> {
             );
             leased.errors.insert(*partition, error);
         }
-        if !leased.moves.leaders.is_empty() {
+        let has_moves = !leased.moves.leaders.is_empty();
+        if has_moves {
+            self.session.announced_at = Some(Instant::now());
+        }
+        if has_moves || is_pausing {
             return Ok(Round::Redirected);
         }
         if self.session.watchable.len() > 1 {

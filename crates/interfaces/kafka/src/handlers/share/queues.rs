@@ -7,7 +7,7 @@ use flotilla_client::internal::share_groups::{
     self, OpenShareQueuesRequest, ShareLeader, ShareQueues,
 };
 use flotilla_client::{Client, ClientError, ErrorCode, NodeId, TopicId};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::acknowledgements::PartitionErrors;
 use super::heartbeat::with_message;
@@ -23,7 +23,6 @@ use crate::session::topic_ids::to_uuid;
 const LOOKUP_AGE_MAX: Duration = Duration::from_millis(100);
 /// For this time, a new leader is announced instead of any records. librdkafka goes on fetching while it refreshes its metadata.
 const ANNOUNCE_FOR: Duration = Duration::from_secs(1);
-const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why a topic gives no records.
 pub(super) enum TopicFailure {
@@ -151,20 +150,14 @@ pub(super) async fn take_moves(
     match Brokers::read(call, client).await {
         Ok(known) => {
             leaders.retain(|_, leader| known.has(number(NodeId::new(leader.node))));
-            let mut is_repeated = false;
             for (&(uuid, partition), leader) in &leaders {
                 let announced = &mut session.topics.entry(uuid).or_default().announced;
                 if announced
                     .get(&partition)
-                    .is_some_and(|(epoch, _)| *epoch == leader.epoch)
+                    .is_none_or(|(epoch, _)| *epoch != leader.epoch)
                 {
-                    is_repeated = true;
-                } else {
                     announced.insert(partition, (leader.epoch, Instant::now()));
                 }
-            }
-            if is_repeated {
-                sleep(ANNOUNCEMENT_INTERVAL).await;
             }
             LeaderMoves {
                 leaders,
