@@ -34,7 +34,7 @@ def only_free_slots_get_leases(test: Fixture) -> None:
     test.create_queue(*({"id": str(index), "ms": 100 * index if index < 6 else FOREVER_MS} for index in range(12)))
     test.work(3)
     test.wait_for(9, "start")
-    expect_equal(len(test.leases()["leases"]), 3)
+    test.wait_until("only the running jobs are leased", lambda: len(test.leases()["leases"]) == 3)
     expect_equal(max(itertools.accumulate(1 if event["event"] == "start" else -1 for event in test.events("start", "done"))), 3)
 
 

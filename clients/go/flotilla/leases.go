@@ -10,6 +10,8 @@ import (
 	"time"
 )
 
+const callsPerActionMax = 4
+
 type lease struct {
 	jobID      string
 	cancel     context.CancelCauseFunc
@@ -32,12 +34,13 @@ type leases struct {
 	// unsent has a channel for each action.
 	unsent    map[string]chan settlement
 	onRefusal func(error)
-	// settled wakes the only caller of waitForAtMost.
-	settled chan struct{}
+	// changed wakes the only caller of waitUntil.
+	changed chan struct{}
 
 	mutex sync.Mutex
 	// held has receipts as its keys.
-	held map[string]*lease
+	held        map[string]*lease
+	unconfirmed int
 }
 
 // startLeases renews and settles until ctx ends. Each action has its own goroutine, because a settlement can wait long
@@ -50,7 +53,7 @@ func startLeases(ctx context.Context, nodes *nodes, path string, logger *slog.Lo
 		renewals:  time.NewTicker(time.Second),
 		unsent:    map[string]chan settlement{},
 		onRefusal: onRefusal,
-		settled:   make(chan struct{}, 1),
+		changed:   make(chan struct{}, 1),
 		held:      map[string]*lease{},
 	}
 	go l.keepRenewing(ctx)
@@ -67,11 +70,21 @@ func (l *leases) count() int {
 	return len(l.held)
 }
 
-// waitForAtMost also returns when ctx ends.
-func (l *leases) waitForAtMost(ctx context.Context, count int) {
-	for l.count() > count && ctx.Err() == nil {
+// usedSlots leaves out the jobs whose settlement is being sent, so that the next receive need not wait for the
+// confirmation.
+func (l *leases) usedSlots() int {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	return len(l.held) - l.unconfirmed
+}
+
+func (l *leases) isEmpty() bool { return l.count() == 0 }
+
+// waitUntil also returns when ctx ends.
+func (l *leases) waitUntil(ctx context.Context, condition func() bool) {
+	for !condition() && ctx.Err() == nil {
 		select {
-		case <-l.settled:
+		case <-l.changed:
 		case <-ctx.Done():
 		}
 	}
@@ -152,7 +165,9 @@ func (l *leases) renew(ctx context.Context, timeout time.Duration) error {
 }
 
 func (l *leases) keepSettling(ctx context.Context, action string, unsent <-chan settlement) {
+	calls := make(chan struct{}, callsPerActionMax)
 	for {
+		calls <- struct{}{}
 		var batch []settlement
 		select {
 		case <-ctx.Done():
@@ -163,15 +178,29 @@ func (l *leases) keepSettling(ctx context.Context, action string, unsent <-chan 
 		for len(unsent) > 0 {
 			batch = append(batch, <-unsent)
 		}
-		var items []any
-		for _, settlement := range batch {
-			items = append(items, settlement.item)
-		}
-		l.confirm(ctx, action, items)
-		if ctx.Err() == nil {
-			l.forget(batch)
-		}
+		go func() {
+			l.send(ctx, action, batch)
+			<-calls
+		}()
 	}
+}
+
+func (l *leases) send(ctx context.Context, action string, batch []settlement) {
+	var items []any
+	for _, settlement := range batch {
+		items = append(items, settlement.item)
+	}
+	l.update(func() { l.unconfirmed += len(batch) })
+	l.confirm(ctx, action, items)
+	if ctx.Err() != nil {
+		return
+	}
+	l.update(func() {
+		l.unconfirmed -= len(batch)
+		for _, settlement := range batch {
+			delete(l.held, settlement.receipt)
+		}
+	})
 }
 
 func (l *leases) confirm(ctx context.Context, action string, items []any) {
@@ -206,14 +235,12 @@ func (l *leases) logRefusals(action string, response *queueResponse) {
 	}
 }
 
-func (l *leases) forget(batch []settlement) {
+func (l *leases) update(change func()) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	for _, settlement := range batch {
-		delete(l.held, settlement.receipt)
-	}
+	change()
 	select {
-	case l.settled <- struct{}{}:
+	case l.changed <- struct{}{}:
 	default:
 	}
 }

@@ -106,7 +106,7 @@ func (w *worker) run(ctx context.Context) error {
 	}
 	w.leases = startLeases(settling, w.nodes, w.path+"/settle", w.logger, stop)
 	stop(w.keepReceiving(receiving, handling, settling))
-	w.leases.waitForAtMost(settling, 0)
+	w.leases.waitUntil(settling, w.leases.isEmpty)
 	if err := firstError.Load(); err != nil {
 		return *err
 	}
@@ -120,14 +120,14 @@ func (w *worker) keepReceiving(receiving, handling, settling context.Context) er
 	failures := 0
 	detail := ""
 	for {
-		w.leases.waitForAtMost(receiving, w.concurrency-1)
+		w.leases.waitUntil(receiving, func() bool { return w.leases.usedSlots() < w.concurrency })
 		if receiving.Err() != nil {
 			return nil
 		}
 		if hung := int(w.hungHandlers.Load()); hung > w.concurrency+hungHandlersMax {
 			return fmt.Errorf("%d handlers still run after their timeout: make them return when their context ends", hung)
 		}
-		path := fmt.Sprintf("%s/receive?max=%d&wait=%s&worker=%s", w.path, w.concurrency-w.leases.count(), receiveWait, url.QueryEscape(w.name))
+		path := fmt.Sprintf("%s/receive?max=%d&wait=%s&worker=%s", w.path, w.concurrency-w.leases.usedSlots(), receiveWait, url.QueryEscape(w.name))
 		response, err := w.nodes.post(settling, path, struct{}{}, receiveWait+attemptTimeout)
 		if err != nil {
 			if !isRetryable(err) {
@@ -154,8 +154,8 @@ func (w *worker) begin(receiving, handling context.Context, message message) {
 	leased, cancel := context.WithCancelCause(handling)
 	w.leases.hold(message.Receipt, &lease{jobID: message.ID, cancel: cancel})
 	if message.Alone {
-		w.leases.waitForAtMost(receiving, 1)
-		defer w.leases.waitForAtMost(receiving, 0)
+		w.leases.waitUntil(receiving, func() bool { return w.leases.count() == 1 })
+		defer w.leases.waitUntil(receiving, w.leases.isEmpty)
 	}
 	go func() {
 		defer cancel(nil)

@@ -35,12 +35,18 @@ class Leases:
         self._changed = Condition()
         self._held: set[Lease] = set()
         self._unsent: dict[str, dict[Lease, object]] = {}
+        self._unconfirmed = 0
         self._lease_seconds = 30.0
         self._renew_now = Event()
         self._is_closed = False
 
     def __len__(self) -> int:
         return len(self._held)
+
+    def used_slots(self) -> int:
+        """A slot is free when its settlement is being sent, so that the next receive need not wait for the confirmation."""
+        with self._changed:
+            return len(self._held) - self._unconfirmed
 
     def wait_until(self, condition: Callable[[], object]) -> bool:
         """Checks the condition after each settlement. Also returns after `close`."""
@@ -90,10 +96,15 @@ class Leases:
     def keep_settling(self, action: str) -> None:
         while self.wait_until(lambda: action in self._unsent) and not self._is_closed:
             with self._changed:
-                items = self._unsent.pop(action)
+                items = self._unsent.pop(action, None)
+                if not items:
+                    continue
+                self._unconfirmed += len(items)
+                self._changed.notify_all()
             self._confirm(action, items)
             with self._changed:
                 self._held -= items.keys()
+                self._unconfirmed -= len(items)
                 self._changed.notify_all()
 
     def _renew(self, leases: list[Lease], timeout: float) -> None:

@@ -25,6 +25,7 @@ log = logging.getLogger("flotilla")
 RECEIVE_WAIT = 2
 FINAL_SETTLEMENT_TIMEOUT = 30
 CHECK_INTERVAL = 0.05
+ACCEPT_CALLS_MAX = 4
 CONCURRENCY_MAX = 1000
 HUNG_HANDLERS_MAX = 100
 
@@ -67,7 +68,7 @@ class Worker:
 
     def run(self, should_stop: Callable[[], bool]) -> None:
         self._spawn(self._leases.keep_renewing)
-        for action in ("accept", "release", "reject", "defer"):
+        for action in ["accept"] * ACCEPT_CALLS_MAX + ["release", "reject", "defer"]:
             self._spawn(partial(self._leases.keep_settling, action))
         for _ in range(self._concurrency):
             self._spawn(self._keep_handling)
@@ -112,8 +113,8 @@ class Worker:
     def _keep_receiving(self) -> None:
         failures = 0
         detail = None
-        while self._leases.wait_until(lambda: len(self._leases) < self._concurrency) and not self._is_stopping():
-            query = urlencode({"max": self._concurrency - len(self._leases), "wait": f"{RECEIVE_WAIT}s", "worker": self._name})
+        while self._leases.wait_until(lambda: self._leases.used_slots() < self._concurrency) and not self._is_stopping():
+            query = urlencode({"max": self._concurrency - self._leases.used_slots(), "wait": f"{RECEIVE_WAIT}s", "worker": self._name})
             path = f"/v1/subscriptions/{self._queue}/receive?{query}"
             try:
                 response = self._transport.post(path, b"", {}, expect="messages", timeout=RECEIVE_WAIT + ATTEMPT_TIMEOUT)

@@ -6,11 +6,14 @@ import { FlotillaError } from "./error.js";
 import type { Message, Settlement } from "./protocol.js";
 import { ATTEMPT_TIMEOUT_MS, backoffMs, type Transport } from "./transport.js";
 
+const ACCEPT_CALLS_MAX = 4;
+
 export type Lease = { receipt: string; jobId: string; isLost: boolean; settlement?: Settlement };
 type Settled = { settlements: { outcome: string; detail?: string }[]; lease_ms?: number };
 
 export class Leases {
     readonly #held = new Set<Lease>();
+    readonly #unconfirmed = new Set<Lease>();
     readonly #events = new EventEmitter();
     #leaseMs = 30_000;
     #renewalRounds = 1;
@@ -25,15 +28,21 @@ export class Leases {
     ) {
         this.#renewAfter(0);
         // Each action has its own loop, because a settlement can wait long for its dead letter.
-        for (const action of ["accept", "release", "reject", "defer"] as const) void this.#keepSettling(action);
+        for (const action of ["release", "reject", "defer"] as const) void this.#keepSettling(action);
+        for (let call = 0; call < ACCEPT_CALLS_MAX; call++) void this.#keepSettling("accept");
     }
 
     get size(): number {
         return this.#held.size;
     }
 
-    async waitForAtMost(size: number): Promise<void> {
-        while (this.size > size) await once(this.#events, "settled");
+    /** A slot is free when its settlement is being sent, so that the next receive need not wait for the confirmation. */
+    get usedSlots(): number {
+        return this.size - this.#unconfirmed.size;
+    }
+
+    async waitUntil(condition: (leases: this) => boolean): Promise<void> {
+        while (!condition(this)) await once(this.#events, "changed");
     }
 
     setDuration(leaseMs?: number): void {
@@ -81,14 +90,19 @@ export class Leases {
 
     async #keepSettling(action: Settlement["action"]): Promise<void> {
         for (;;) {
-            const leases = [...this.#held].filter(({ settlement }) => settlement?.action === action);
+            const leases = [...this.#held].filter((lease) => lease.settlement?.action === action && !this.#unconfirmed.has(lease));
             if (leases.length === 0) {
                 await once(this.#events, action);
                 continue;
             }
+            for (const lease of leases) this.#unconfirmed.add(lease);
+            this.#events.emit("changed");
             await this.#confirm(action, leases);
-            for (const lease of leases) this.#held.delete(lease);
-            this.#events.emit("settled");
+            for (const lease of leases) {
+                this.#held.delete(lease);
+                this.#unconfirmed.delete(lease);
+            }
+            this.#events.emit("changed");
         }
     }
 

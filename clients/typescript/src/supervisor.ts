@@ -36,7 +36,7 @@ class Supervisor {
 
     async run(): Promise<void> {
         await this.#keepReceiving().catch((error) => this.#stop(error));
-        await this.#leases.waitForAtMost(0);
+        await this.#leases.waitUntil(({ size }) => size === 0);
         reportStop(this.#error);
     }
 
@@ -61,7 +61,7 @@ class Supervisor {
                 throw new FlotillaError(`${this.#hungHandlers} handlers still run after their timeout: make them use job.signal`);
             }
             const query = new URLSearchParams({
-                max: `${concurrency - this.#leases.size}`,
+                max: `${concurrency - this.#leases.usedSlots}`,
                 wait: `${RECEIVE_WAIT_MS}ms`,
                 worker: name,
             });
@@ -82,7 +82,7 @@ class Supervisor {
                 warn(`cannot receive from queue ${queue}, retrying: ${error.message}`);
                 await sleep(backoffMs(++failures));
             }
-            await this.#leases.waitForAtMost(concurrency - 1);
+            await this.#leases.waitUntil(({ usedSlots }) => usedSlots < concurrency);
             // While the event loop is blocked, other workers should get the jobs.
             await new Promise<void>((resolve) => {
                 this.#onPong = resolve;
@@ -93,7 +93,7 @@ class Supervisor {
 
     async #begin(message: Message): Promise<void> {
         const lease = this.#leases.hold(message);
-        if (message.alone) await this.#leases.waitForAtMost(1);
+        if (message.alone) await this.#leases.waitUntil(({ size }) => size === 1);
         if (this.#isStopping || lease.isLost) {
             this.#leases.settle(lease, GIVE_BACK);
             return;
@@ -104,7 +104,7 @@ class Supervisor {
         const run: Run = { lease, claim: newClaim(), timeout };
         this.#runs.set(lease.receipt, run);
         send({ type: "run", message, claim: run.claim });
-        if (message.alone) await this.#leases.waitForAtMost(0);
+        if (message.alone) await this.#leases.waitUntil(({ size }) => size === 0);
     }
 
     #stop(error?: Error): void {
