@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_local::{Appending, LocalBroker, PartitionReader, ReadTarget};
+use flotilla_local::{Appending, LeaderPins, LocalBroker, PartitionReader, ReadTarget};
 use flotilla_protocol::ApiError;
 use flotilla_types::{Principal, RaftGroupId, Timestamp};
 use futures::future::BoxFuture;
@@ -22,6 +22,10 @@ impl LocalBroker for LocalInterface {
 
     fn now(&self) -> Timestamp {
         self.api.node.now()
+    }
+
+    fn leader_pins(&self) -> LeaderPins {
+        self.api.node.leader_pins.clone()
     }
 
     fn lacks_majority(&self) -> bool {

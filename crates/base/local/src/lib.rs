@@ -6,6 +6,7 @@
 //! [`LocalQueues`] goes the other way: the broker passes the calls of workers to the queues that this node delivers.
 
 mod append;
+mod leader_pins;
 mod queues;
 mod read;
 
@@ -17,6 +18,7 @@ pub use append::{
     Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, Appending,
     PendingAppend,
 };
+pub use leader_pins::{LeaderPins, MarkedPartitions, PartitionMark};
 pub use queues::{Demand, LocalQueues, QueueCall, QueueCalls, QueueFormat, QueueReply};
 pub use read::{LogOffsets, PartitionReader, ReadIsolation, ReadLimits, ReadResult, ReadTarget};
 
@@ -30,6 +32,11 @@ pub trait LocalBroker: Send + Sync + 'static {
 
     /// Whether this node has reached no majority of the nodes for some seconds.
     fn lacks_majority(&self) -> bool;
+
+    /// The default is for a broker that transfers no leadership.
+    fn leader_pins(&self) -> LeaderPins {
+        LeaderPins::default()
+    }
 
     /// Opens a reader of this node's replica. Fails if the node has none, or if the start offset is outside the log.
     fn open_reader(

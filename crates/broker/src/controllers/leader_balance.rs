@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use flotilla_state::metadata::{LeaderTransfer, MetadataState, NodeDuty, Partition};
 use flotilla_types::{JobName, NodeId, RaftGroupId, TopicName};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use crate::controllers::led::Led;
 use crate::controllers::queue_owners::{belongs_to_queue, owning_node};
@@ -20,6 +20,10 @@ use crate::core::node::Node;
 
 /// Timeout for one transfer. Writes to the partition wait meanwhile.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long transfers wait for the acknowledgements of share consumers: half of the default lease.
+const ACKNOWLEDGEMENT_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs until the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
@@ -71,7 +75,17 @@ impl Stability {
 }
 
 async fn transfer_all(node: &Node, stable: &BTreeSet<NodeId>) {
-    for LeaderTransfer { raft_group, to, .. } in transfers(node, stable) {
+    let mut planned = transfers(node, stable);
+    planned.retain(|transfer| {
+        Led::here(node, transfer.raft_group).is_some_and(|led| is_ready(&led, transfer.to))
+    });
+    let groups: BTreeSet<_> = planned.iter().map(|transfer| transfer.raft_group).collect();
+    let _moving = node.leader_pins.moving.mark(groups.clone());
+    let deadline = Instant::now() + ACKNOWLEDGEMENT_TIMEOUT;
+    while node.leader_pins.held.has_any(&groups) && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+    }
+    for LeaderTransfer { raft_group, to, .. } in planned {
         let Some(led) = Led::here(node, raft_group) else {
             continue;
         };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use flotilla_identity::IssuersError;
+use flotilla_local::LeaderPins;
 use flotilla_net::essential;
 use flotilla_protocol::{ApiError, LeaderHint};
 use flotilla_raft::{Leadership, Partition, RaftNode};
@@ -38,6 +39,7 @@ pub(crate) struct Node {
     pub(crate) metadata: flotilla_raft::Metadata,
     pub(crate) peers: Peers,
     pub(crate) meters: Meters,
+    pub(crate) leader_pins: LeaderPins,
     pub(crate) usage: Usage,
     pub(crate) started: Instant,
     /// Ends every loop and every stream that follows a log, and stops the node from accepting produce requests.
@@ -87,6 +89,7 @@ impl Node {
             metadata: parts.metadata.clone(),
             peers: Peers::new(parts.raft.clone(), config.cluster),
             meters: Meters::new(),
+            leader_pins: LeaderPins::default(),
             usage: Usage::default(),
             started: Instant::now(),
             stop,

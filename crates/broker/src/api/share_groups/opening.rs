@@ -89,8 +89,15 @@ impl LocalCall for internal::OpenShareQueuesRequest {
                 let leaders = state
                     .topic_named(topic)
                     .map(|topic| other_leaders(node, topic));
+                let partitions = state
+                    .topic_named(topic)
+                    .into_iter()
+                    .flat_map(|topic| &topic.partitions);
                 response.queues.push(internal::ShareQueue {
                     other_leaders: leaders.unwrap_or_default(),
+                    raft_groups: partitions
+                        .map(|partition| partition.raft_group.get())
+                        .collect(),
                     ..queue_message(&state, id, work)
                 });
             }

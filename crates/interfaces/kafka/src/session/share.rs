@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_client::internal::share_groups::ShareQueue;
+use flotilla_local::PartitionMark;
+use flotilla_types::RaftGroupId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -61,8 +63,8 @@ pub(crate) struct ShareSession {
     pub(crate) watchable: Vec<String>,
     /// Those of them that have not responded, with the time at which they are asked again.
     pub(crate) silent: BTreeMap<String, Instant>,
-    /// When the client was last told about a new leader.
-    pub(crate) announced_at: Option<Instant>,
+    /// When a leader of its partitions was last seen to move.
+    pub(crate) leader_moved_at: Option<Instant>,
     pub(crate) refuses_renewals: bool,
     /// It includes expired leases, because a late acceptance can still count.
     pub(crate) held: BTreeMap<RecordPosition, HeldRecord>,
@@ -89,6 +91,8 @@ pub(crate) struct LeasedBatch {
     pub(crate) awaited: BTreeSet<RecordPosition>,
     /// Whether the member has accepted or rejected one of them.
     pub(crate) has_progress: bool,
+    /// Delays transfers of their leaders while the member is busy.
+    pub(crate) pin: Option<PartitionMark>,
 }
 
 /// The UUID of a topic, and the index of a partition.
@@ -124,7 +128,7 @@ impl ShareSession {
             looked_up_at: None,
             watchable: Vec::new(),
             silent: BTreeMap::new(),
-            announced_at: None,
+            leader_moved_at: None,
             refuses_renewals: false,
             held: BTreeMap::new(),
             batch: None,
@@ -144,6 +148,25 @@ impl ShareSession {
         awaited
             .any(|held| held.expires > now)
             .then_some(batch.leased_at)
+    }
+
+    /// The Raft groups of the partitions of this session that `is_wanted` selects.
+    pub(crate) fn raft_groups(
+        &self,
+        is_wanted: impl Fn(PartitionKey) -> bool,
+    ) -> BTreeSet<RaftGroupId> {
+        let mut groups = BTreeSet::new();
+        for (&uuid, topic) in &self.topics {
+            for &partition in &topic.partitions {
+                if is_wanted((uuid, partition))
+                    && let Some(queue) = &topic.queue
+                    && let Some(&group) = queue.raft_groups.get(partition as usize)
+                {
+                    groups.insert(RaftGroupId::new(group));
+                }
+            }
+        }
+        groups
     }
 
     /// The UUID of the topic of a queue, with the partitions that this session fetches.

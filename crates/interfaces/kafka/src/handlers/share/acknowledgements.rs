@@ -181,6 +181,11 @@ pub(super) async fn settle(
             .awaited
             .retain(|(partition, _)| !errors.contains_key(partition));
     }
+    if session.busy_since().is_none()
+        && let Some(batch) = &mut session.batch
+    {
+        batch.pin = None;
+    }
     errors
 }
 

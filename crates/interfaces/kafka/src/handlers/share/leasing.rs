@@ -31,7 +31,7 @@ const BUSY_WAIT_MIN: Duration = Duration::from_millis(2);
 const BUSY_WAIT_MAX: Duration = Duration::from_millis(250);
 /// The wait at a node that leases nothing for now. A client that asks one node at a time must go on to the others.
 const SHORT_WAIT: Duration = Duration::from_millis(20);
-/// For this time after a new leader was announced, nothing is leased. Leaders move in bursts, and a client that is still refreshing
+/// For this time after a leader has moved, nothing is leased. Leaders move in bursts, and a client that is still refreshing
 /// its metadata would find the next move during its batch.
 const PAUSE_AFTER_MOVE: Duration = Duration::from_millis(400);
 
@@ -150,7 +150,7 @@ impl Leasing<'_> {
     async fn run_round(&mut self, end: Instant) -> Result<Round, ResponseError> {
         let is_pausing = self
             .session
-            .announced_at
+            .leader_moved_at
             .is_some_and(|at| at.elapsed() < PAUSE_AFTER_MOVE);
         if is_pausing {
             sleep(SHORT_WAIT).await;
@@ -165,9 +165,11 @@ impl Leasing<'_> {
             );
             leased.errors.insert(*partition, error);
         }
-        let has_moves = !leased.moves.leaders.is_empty();
+        let moving = self.call.session.local.leader_pins().moving;
+        let has_moves =
+            !leased.moves.leaders.is_empty() || moving.has_any(&self.session.raft_groups(|_| true));
         if has_moves {
-            self.session.announced_at = Some(Instant::now());
+            self.session.leader_moved_at = Some(Instant::now());
         }
         if has_moves || is_pausing {
             return Ok(Round::Redirected);
@@ -301,10 +303,12 @@ impl Leasing<'_> {
                 awaited.insert(position);
             }
         }
+        let groups = session.raft_groups(|partition| self.leased.acquired.contains_key(&partition));
         session.batch = Some(LeasedBatch {
             leased_at: now,
             awaited,
             has_progress: false,
+            pin: Some(self.call.session.local.leader_pins().held.mark(groups)),
         });
     }
 }
