@@ -11,7 +11,7 @@ from .rows import ROWS
 # The readings behind the published figures.
 PUBLISHED = BENCHES / "compare.json"
 BEGIN, END = "<!-- Written by `make compare`. -->", "<!-- End of the written part. -->"
-NO_COMPARISON = "No comparison with Kafka is published at present."
+NO_COMPARISON = "No comparison of throughput or latency with Kafka is published at present."
 # Row, figure and caption.
 HEADLINES = (
     ("keyed-full", "rate", "Full speed, 12 partitions: records/s"),

@@ -25,7 +25,16 @@ type pullConsumer struct {
 
 func fillStream(servers []string, stream string, count, size int) {
 	client := connect(servers[0])
-	must(client.CreateStream(context.Background(), jetstream.StreamConfig{Name: stream, Replicas: len(servers)}))
+	// A new cluster refuses the stream until its leader has heard from all servers.
+	for begin := time.Now(); ; time.Sleep(retryDelay) {
+		_, err := client.CreateStream(context.Background(), jetstream.StreamConfig{Name: stream, Replicas: len(servers)})
+		if err == nil {
+			break
+		}
+		if time.Since(begin) > timeout {
+			log.Fatalf("cannot create the stream %s: %v", stream, err)
+		}
+	}
 	pending := make([]jetstream.PubAckFuture, count)
 	for at := range pending {
 		pending[at] = must(client.PublishAsync(stream, make([]byte, size), jetstream.WithStallWait(timeout)))
