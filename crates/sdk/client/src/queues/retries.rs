@@ -12,6 +12,7 @@ const REDRIVEN: &str = "redriven/";
 
 /// Names a waiting message. As text, it is `PARTITION/OFFSET` or `redriven/PARTITION/OFFSET`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct RetryPosition {
     pub partition: PartitionIndex,
     pub offset: Offset,
