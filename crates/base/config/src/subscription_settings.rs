@@ -340,7 +340,8 @@ fn later_keys() -> impl Iterator<Item = &'static str> {
 }
 
 fn set_row<C>(row: &Key<C>, options: &mut C, value: &str) -> Result<(), SubscriptionConfigError> {
-    let (key, expected) = (public_key(row.name), row.expected);
+    let key = public_key(row.name);
+    let expected = row.expected;
     (row.set)(options, value).ok_or_else(|| match row.is_secret {
         true => SubscriptionConfigError::Secret { key, expected },
         false => SubscriptionConfigError::Value {
