@@ -480,6 +480,38 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaArchiveUnreadable"}', value: 1}]
+  - name: ReplicaDamaged
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="replica-damaged",instance="1"}', values: '1x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{alertname="FlotillaReplicaDamaged"}', value: 1}]
+  - name: RecordsUnreadable
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="records-unreadable",instance="1"}', values: '1x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{alertname="FlotillaRecordsUnreadable"}', value: 1}]
+  - name: CannotTakeOver
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_takeover_problems{instance="1"}', values: '1x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{alertname="FlotillaCannotTakeOver"}', value: 1}]
+  - name: StandbyGone
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="standby-gone",instance="1"}', values: '1x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{alertname="FlotillaStandbyGone"}', value: 1}]
   - name: TieringStopped
     interval: 1m
     input_series:

@@ -1,6 +1,7 @@
 import { useQuery } from '@tanstack/preact-query';
 import { useEffect } from 'preact/hooks';
 import { callerQuery } from '../api/access';
+import { archiveQuery } from '../api/archive';
 import { clockOffsetMs } from '../api/clock';
 import { clusterQuery } from '../api/cluster';
 import { copyRead, outage } from '../api/majority';
@@ -22,6 +23,7 @@ export function Banners() {
   return (
     <>
       {useStore(nodeAnswers) ? <MissingMajority /> : <NodeLost />}
+      <Role />
       {Math.abs(offsetMs) > CLOCK_WARNING_MS && (
         <Notice tone="warning">
           The clock of this computer is {duration(Math.abs(offsetMs))} {offsetMs < 0 ? 'ahead of' : 'behind'}{' '}
@@ -30,6 +32,22 @@ export function Banners() {
       )}
     </>
   );
+}
+
+/** What each role other than that of the primary means for clients. */
+const ROLES: Record<string, string> = {
+  standby: 'is a standby. It has no topics until it is promoted.',
+  'handing-over': 'hands over to its standby.',
+  'handed-over': 'has handed over, and accepts no writes.',
+  opening: 'accepts writes as soon as it has written a recovery point.',
+  retired: 'is retired. It can only be read, and another cluster is the primary.',
+};
+
+function Role() {
+  const isAllowed = useQuery(callerQuery).data?.allowed === true;
+  const role = useQuery({ ...archiveQuery, enabled: isAllowed }).data?.role;
+  const meaning = role && ROLES[role];
+  return meaning ? <Notice tone="warning">This cluster {meaning}</Notice> : null;
 }
 
 function MissingMajority() {

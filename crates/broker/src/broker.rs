@@ -27,12 +27,15 @@ use crate::controllers::{
     leader_balance, metadata_members, moves, open_transactions, reconcile, retention,
     storage_layout, upkeep, zone,
 };
+use crate::controllers::{damage, takeover};
 use crate::core::audit::AuditLog;
 use crate::core::config::BrokerConfig;
+use crate::core::copies::NodeCopies;
 use crate::core::memory::role_of;
 use crate::core::metadata::{InternalTopic, require_topics};
 use crate::core::node::Node;
 use crate::core::parts::BrokerParts;
+use crate::core::takeover::TakeoverChecker;
 use crate::local::LocalInterface;
 use crate::metric_subject::MetricSubject;
 use crate::serving::{self, Health};
@@ -61,6 +64,7 @@ impl Broker {
         let clock = parts.clock.clone();
         parts.raft.show_clock(Box::new(move || clock.now()));
         let node = Arc::new(Node::new(config, parts, stop)?);
+        NodeCopies::install(&node);
         let api = Arc::new(Api::new(node.clone()));
         let has_audit_log = node.config.has_audit_log;
         let audit_log = has_audit_log.then(|| Arc::new(AuditLog::new(node.clone())));
@@ -71,6 +75,8 @@ impl Broker {
         node.spawn_loop(crate::controllers::deletion_clock::run(node.clone()));
         node.spawn_loop(retention::run(node.clone(), api.jobs.clone()));
         node.spawn_loop(compaction::run(node.clone()));
+        node.spawn_loop(damage::run(node.clone()));
+        node.spawn_loop(takeover::run(node.clone()));
         node.spawn_loop(open_transactions::run(
             node.clone(),
             api.transactions.clone(),
@@ -237,6 +243,25 @@ impl Broker {
     pub fn standby_test(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let node = Arc::clone(&self.node);
         move || node.is_standby()
+    }
+
+    /// Tells why the cluster is not the primary.
+    pub fn primary_test(&self) -> impl Fn() -> Option<&'static str> + Send + Sync + use<> {
+        let node = Arc::clone(&self.node);
+        move || node.why_not_primary()
+    }
+
+    /// Reads whether another cluster has taken the archive over while this node was stopped. Call it before the ports open.
+    pub async fn look_for_successor(&self) {
+        if let Some(archive) = &self.node.archive {
+            Box::pin(archive.successor.look_for(&archive.store)).await;
+        }
+    }
+
+    /// Sets how this node finds out whether it could take over. Only the first call has an effect.
+    pub fn check_takeover_with(&self, checker: TakeoverChecker) {
+        self.node.takeover.checker.get_or_init(|| checker);
+        self.node.takeover.wanted.notify_one();
     }
 
     /// Tells whether the cluster was formed by a release with format level 3 or a later one.

@@ -37,6 +37,7 @@ pub use crate::broker::Broker;
 pub use crate::core::auth::{AuthConfig, BootstrapKey};
 pub use crate::core::config::{ArchiveConfig, BrokerConfig, GroupExpiryPolicy};
 pub use crate::core::parts::{BrokerParts, RecordRoom};
+pub use crate::core::takeover::{AllWork, TakeoverChecker, TakeoverProblem};
 pub use crate::core::time::clock::{Clock, SystemClock};
 pub use crate::metric_subject::MetricSubject;
 pub use crate::serving::{peer_server, public_server};

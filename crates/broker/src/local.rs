@@ -32,6 +32,10 @@ impl LocalBroker for LocalInterface {
         majority::missing(&self.api.node, RaftGroupId::METADATA).is_some()
     }
 
+    fn is_superseded(&self) -> bool {
+        self.api.node.is_superseded()
+    }
+
     fn open_reader(
         &self,
         caller: Principal,

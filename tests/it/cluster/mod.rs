@@ -8,7 +8,7 @@ mod membership;
 mod new_addresses;
 mod overload;
 mod reads_without_majority;
-mod recover;
+pub(crate) mod recover;
 mod replicas;
 mod same_name;
 mod wiped_node;

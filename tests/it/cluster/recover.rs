@@ -23,7 +23,7 @@ use crate::support::topics::{FIRST, create, name, publish_with_ids};
 const REFUSED: i32 = 5;
 const SURVIVOR: NodeId = NodeId::new(1);
 
-async fn recover(cluster: &Cluster, node: u64, arguments: &str) -> CommandOutcome {
+pub(crate) async fn recover(cluster: &Cluster, node: u64, arguments: &str) -> CommandOutcome {
     let directory = cluster.node(NodeId::new(node)).data_dir();
     let settings = directory.with_file_name("flotilla.toml");
     let [directory, settings] = [&directory, &settings].map(|path| path.to_str().unwrap());

@@ -190,14 +190,14 @@ async fn damaged_leader_transfers_its_leadership() {
 }
 
 /// Goal: if the only replica of a partition is damaged, the node reports the damage, returns no damaged records and
-/// deletes nothing. Other partitions stay available.
+/// deletes nothing. All partitions stay writable.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_only_replica_is_parked_and_kept() {
+async fn the_only_replica_stays_writable_and_is_kept() {
     let mut cluster = start(1).await;
     let client = cluster.client().await;
     let (damaged, sound) = (name("damaged"), name("sound"));
     create(&client, &damaged, 1, 1).await;
-    let history = fill(&client, &damaged, 1, 1_000).await;
+    let mut history = fill(&client, &damaged, 1, 1_000).await;
     let segments = segment_files(&cluster.nodes()[0]).await;
     create(&client, &sound, 1, 1).await;
 
@@ -205,10 +205,11 @@ async fn the_only_replica_is_parked_and_kept() {
     flip_a_bit(&segments);
     let raw = RawNode::of(&cluster.nodes()[0]);
     let refused = raw.read_whole(&damaged, FIRST).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::LeaderNotAvailable);
-    wait_until_said(&cluster.nodes()[0], "a damaged replica cannot be rebuilt").await;
+    assert_eq!(refused.code, ErrorCode::CorruptData);
+    wait_until_said(&cluster.nodes()[0], "have no intact copy").await;
     let refused = raw.read_whole(&damaged, FIRST).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::LeaderNotAvailable);
+    assert_eq!(refused.code, ErrorCode::CorruptData);
+    history.merge(fill(&client, &damaged, 3, 10).await);
     fill(&client, &sound, 2, 10).await;
 
     phase("put the bits back, as from a copy of the disk, and start again");
@@ -217,7 +218,6 @@ async fn the_only_replica_is_parked_and_kept() {
     flip_a_bit(&segments);
     cluster.start_all().await;
     wait_for_leader(&client, &damaged, FIRST).await;
-    let mut history = history;
     for reading in read_whole(&client, &damaged).await.unwrap() {
         history.note_reading(reading);
     }

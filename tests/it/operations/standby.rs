@@ -24,11 +24,11 @@ use crate::support::topics::{create, name};
 
 const PRICES: usize = 600;
 
-async fn start_standby(archive: &Path) -> Cluster {
+pub(super) async fn start_standby(archive: &Path) -> Cluster {
     start_with(1, archive, &[("archive.standby", "true".to_owned())]).await
 }
 
-async fn expect(cluster: &Cluster, line: &str, text: &str) {
+pub(super) async fn expect(cluster: &Cluster, line: &str, text: &str) {
     let printed = command(cluster, line).await;
     assert!(printed.contains(text), "{line}: {printed}");
 }
@@ -72,7 +72,7 @@ fn damage_prices(archive: &Path) {
     }
 }
 
-async fn hand_over(primary: &Cluster, standby: &Cluster) -> String {
+pub(super) async fn hand_over(primary: &Cluster, standby: &Cluster) -> String {
     tokio::join!(wait_until_current(primary), wait_until_current(standby));
     command(
         primary,

@@ -73,7 +73,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("worker", &["client", "types"]),
     // tools
     ("cli", &["api-json", "archive", "batch", "cdc-config", "client", "codec", "config", "doctor", "encoding", "formats", "identity", "json", "net", "schema", "types"]),
-    ("server", &["broker", "cdc", "cli", "client", "config", "encoding", "http", "ingress", "json", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
+    ("server", &["archive", "broker", "cdc", "cli", "client", "config", "encoding", "http", "ingress", "json", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
 ];
 
 /// Third-party crates that only some of our crates may use.

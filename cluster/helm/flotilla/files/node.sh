@@ -42,14 +42,21 @@ start() {
         --advertise-client "$(address "$NODE_ID")" --advertise-peer "$(address "$NODE_ID")" "$@"
 }
 
+# An update must not wait for secrets or certificates, which it may be bringing itself. Earlier images lack the option.
+allowances() {
+    echo --allow-unreplicated
+    flotilla cluster can-stop --help | grep -o -m 1 -e --allow-unprepared || true
+}
+
 # A rolling update goes from the highest id to the lowest, and can continue when the next node can be stopped. While another node is
 # away, that never happens, and the update waits. A pod that was only restarted must serve, so it is enough that its replicas are current.
 caught_up() {
     next=$((NODE_ID > 1 ? NODE_ID - 1 : 2))
     set -- --bootstrap "$(address "$NODE_ID")" --timeout 2s
+    # shellcheck disable=SC2046 # Each allowance is one word.
     if [ "$initial_nodes" -eq 1 ]; then
         flotilla cluster status --check --node "$NODE_ID" "$@" >/dev/null
-    elif flotilla cluster can-stop "$next" --allow-unreplicated "$@"; then
+    elif flotilla cluster can-stop "$next" $(allowances) "$@"; then
         is_same_revision || echo "${REVISION:-}" >"$revision_file" || true
     else
         is_same_revision && flotilla cluster status --check --node "$NODE_ID" "$@" >/dev/null

@@ -8,7 +8,13 @@ import { Section } from '../../ui/Section';
 import { Stat, Stats } from '../../ui/Stats';
 import { Time } from '../../ui/Time';
 
-const TONES: Record<string, Tone> = { behind: 'critical', incomplete: 'warning' };
+const TONES: Record<string, Tone> = {
+  behind: 'critical',
+  incomplete: 'warning',
+  retired: 'critical',
+  gone: 'warning',
+  'not-ready': 'warning',
+};
 
 /** Shows nothing until the cluster is known to have an archive. */
 export function Archive() {
@@ -20,11 +26,12 @@ export function Archive() {
         {(archive) => (
           <>
             <Stats>
+              {archive.role && <Stat label="Role" value={archive.role} tone={TONES[archive.role]} />}
               <Stat
                 label="State"
                 value={archive.state}
                 tone={TONES[archive.state]}
-                note={archive.node != null && `written by node ${archive.node}`}
+                note={archive.node != null && `${archive.role === 'standby' ? 'read' : 'written'} by node ${archive.node}`}
               />
               <Stat
                 label="Age of the recovery point"
@@ -38,8 +45,17 @@ export function Archive() {
                 value={count(archive.requests)}
                 note={`${count(archive.errors)} failed`}
               />
+              {archive.standbys.map((standby) => (
+                <Stat
+                  key={standby.id}
+                  label="Standby"
+                  value={standby.state}
+                  tone={TONES[standby.state]}
+                  note={standby.state === 'gone' && `no report for ${duration(standby.silent_ms)}`}
+                />
+              ))}
             </Stats>
-            {archive.problems.map((problem) => (
+            {[...archive.problems, ...archive.warnings].map((problem) => (
               <Notice key={problem} tone="warning">
                 {sentence(problem)}
               </Notice>

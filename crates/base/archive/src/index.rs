@@ -79,6 +79,26 @@ impl Index<'_> {
         Ok(())
     }
 
+    /// Replaces the records at these offsets with a gap.
+    pub(crate) async fn clear(&mut self, offsets: Range<u64>) -> Result<(), ArchiveError> {
+        let present = overlapping(&self.entries, &offsets);
+        let Some((first, last)) = present.first().zip(present.last()) else {
+            return Ok(());
+        };
+        let gap = Extent {
+            start_offset: offsets.start.max(first.start_offset),
+            end_offset: offsets.end.min(last.end_offset),
+            packed_at_ms: first.packed_at_ms,
+            level: first.level,
+            ..Extent::default()
+        };
+        let mut later = self.clone();
+        later.trim(gap.end_offset).await?;
+        self.truncate(gap.start_offset).await?;
+        self.entries.push(gap);
+        self.append(later.entries).await
+    }
+
     /// Moves extents to pages if there are many. The newest one stays, because an open transaction may shorten it.
     pub(crate) async fn fold(&mut self) -> Result<(), ArchiveError> {
         let (mut start, end) = (self.entries.partition_point(is_page), self.first_packed());
@@ -176,6 +196,10 @@ pub fn saved_bytes(partition: &SavedPartition) -> u64 {
 pub(crate) fn overlapping<'a>(entries: &'a [Extent], offsets: &Range<u64>) -> &'a [Extent] {
     let entries = &entries[entries.partition_point(|one| one.end_offset <= offsets.start)..];
     &entries[..entries.partition_point(|one| one.start_offset < offsets.end)]
+}
+
+pub(crate) fn saved_end(partition: &SavedPartition) -> u64 {
+    partition.cut.as_ref().map_or(0, |cut| cut.end_offset)
 }
 
 /// The offset below which no later point has other records: all transactions there had ended.

@@ -9,7 +9,7 @@
 //!
 //! Invariants:
 //!
-//! - No object is overwritten. A point is written last, after everything that it refers to was read back.
+//! - No object is overwritten, except for [`reports`]. A point is written last, after everything that it refers to was read back.
 //! - Point N + 1 is created only if it does not exist, so two writers never continue the same point.
 //! - Every reference has the checksum of its target. A missing or damaged object is an error, never a gap.
 //!
@@ -24,6 +24,7 @@ pub mod limits;
 mod loading;
 pub mod points;
 mod reader;
+pub mod reports;
 mod simulated;
 mod source;
 mod store;
@@ -35,11 +36,12 @@ pub use blob::read_blob;
 pub use block::{ArchivedBatch, read_extent};
 pub use checks::{
     Scrubbed, add_damage, compare, confirm, describe_damage, find_absent, find_lost_base, includes,
-    is_mended, partition_of, scrub_next, sweep, verify_additions, verify_local,
+    is_mended, partition_of, scrub_next, sweep, verify_additions, verify_all, verify_local,
 };
 pub use error::ArchiveError;
 pub use flotilla_protocol::internal::v1::{
-    Damage, Extent, Point, PointReference, SavedPartition, SavedTopic, ScrubPosition,
+    Damage, Extent, Point, PointReference, Protection, ReaderReport, SavedPartition, SavedTopic,
+    ScrubPosition,
 };
 pub use index::{final_end, saved_bytes, saved_in, saved_partitions};
 pub use loading::{Load, Target, image_parts, load_topics, restored_topic};

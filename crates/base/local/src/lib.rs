@@ -33,6 +33,11 @@ pub trait LocalBroker: Send + Sync + 'static {
     /// Whether this node has reached no majority of the nodes for some seconds.
     fn lacks_majority(&self) -> bool;
 
+    /// Whether the cluster hands over to its standby, or is retired. The default is for a broker without an archive.
+    fn is_superseded(&self) -> bool {
+        false
+    }
+
     /// The default is for a broker that transfers no leadership.
     fn leader_pins(&self) -> LeaderPins {
         LeaderPins::default()

@@ -9,11 +9,11 @@ use flotilla_dial::{KeyFiles, TlsError, pem, server_name};
 use flotilla_types::{ErrorChain, NodeId};
 use metrics::{Counter, counter, describe_counter};
 use parking_lot::RwLock;
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -87,6 +87,8 @@ struct Loaded {
     /// For connections to other nodes.
     dial: Arc<ClientConfig>,
     dial_http_2: Arc<ClientConfig>,
+    /// The certificate that clients get.
+    presented: CertificateDer<'static>,
     _watches: [ExpiryWatch; 3],
     /// Modification times of the files.
     written: Vec<SystemTime>,
@@ -153,6 +155,18 @@ impl Keyring {
 
     pub fn domain(&self) -> &NodeDomain {
         &self.domain
+    }
+
+    /// Whether the certificate for clients names this host or IP address.
+    pub fn is_valid_for(&self, host: &str) -> bool {
+        let current = self.current.read();
+        match (
+            ParsedCertificate::try_from(&current.presented),
+            server_name(host),
+        ) {
+            (Ok(certificate), Ok(name)) => verify_server_name(&certificate, &name).is_ok(),
+            _ => false,
+        }
     }
 
     /// Reloads changed files, periodically and when `look` is notified, until it is cancelled. Open connections
@@ -386,6 +400,7 @@ impl Loaded {
             text: Arc::new(text),
             dial: Arc::new(dial),
             dial_http_2: Arc::new(dial_http_2),
+            presented: presented.chain[0].clone(),
             _watches: watch_expiry(own, public, &files.authorities)?,
             written,
         })

@@ -23,6 +23,7 @@ macro_rules! as_bytes {
 as_bytes!(
     crate::internal::v1::HistoryPoint,
     crate::internal::v1::IndexPage,
+    crate::internal::v1::ReaderReport,
     crate::internal::v1::Point,
     crate::internal::v1::PointPatch,
     v1::ConnectorOffset,

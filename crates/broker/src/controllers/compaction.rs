@@ -1,16 +1,18 @@
 //! Compacts the partitions that this node leads, one after the other: of all records with the same key, only the newest
-//! one is kept.
+//! one is kept. The same runs bring archived records back to the disks, and repair [damage](super::damage).
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use flotilla_config::TopicConfig;
+use flotilla_raft::CompactionError;
 use flotilla_raft::{CompactionPlan, Partition};
 use flotilla_state::metadata::FormatLevel;
 use flotilla_types::{ErrorChain, PartitionId, RaftGroupId};
 use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, gauge};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
+use super::damage;
 use crate::controllers::retention::{STEP_TIMEOUT, led_partitions};
 use crate::core::archive::{numbers, owner_of};
 use crate::core::node::Node;
@@ -24,6 +26,14 @@ const LAST_RUN: &str = "flotilla_broker_compaction_last_run_timestamp_seconds";
 const REMOVED_BYTES: &str = "flotilla_broker_compaction_removed_bytes_total";
 const COMPACTED_BYTES: &str = "flotilla_broker_compacted_topics_bytes";
 const NEW_BYTES: &str = "flotilla_broker_compacted_topics_new_bytes";
+
+#[derive(Debug, thiserror::Error)]
+enum RewriteError {
+    #[error("the disk has no room for the records, or the archive cannot be read")]
+    NoRoom,
+    #[error(transparent)]
+    Run(#[from] CompactionError),
+}
 
 struct Compactor {
     node: Arc<Node>,
@@ -89,8 +99,10 @@ impl Compactor {
             .retain(|group| self.node.raft.has_opened(*group));
         let mut partitions = led_partitions(&self.node);
         for (id, partition, config) in &partitions {
-            if !config.cleanup_policy.compacts() && self.is_to_load(*id, partition) {
+            if self.is_to_load(*id, partition) {
                 self.load(*id, partition).await;
+            } else if self.is_to_repair(*id, partition).await {
+                self.repair(*id, partition, config).await;
             }
         }
         partitions.retain(|(_, _, config)| config.cleanup_policy.compacts());
@@ -126,18 +138,51 @@ impl Compactor {
         partition.is_loading() || (!is_tiered && !partition.offloaded().is_empty())
     }
 
-    async fn load(&mut self, id: PartitionId, partition: &Partition) {
-        let mut problem = "the disk has no room for them, or the archive cannot be read".to_owned();
-        if self.has_room(id, partition).await {
-            let mut room = self.node.watch_room();
-            tokio::select! {
-                loaded = partition.load_offloaded(self.node.now_at_least()) => match loaded {
-                    Ok(()) => return,
-                    Err(error) => problem = ErrorChain(&error).to_string(),
-                },
-                _ = room.wait_for(|room| *room == RecordRoom::DiskFull) => {}
-            }
+    /// Whether a replica has damaged entries whose records can all be read elsewhere, or were given up. That replica reports others.
+    async fn is_to_repair(&self, id: PartitionId, partition: &Partition) -> bool {
+        let state = self.node.state();
+        let Some(entry) = damage::unrepaired_entry(&state, id, partition) else {
+            // Retention may have ended the damage during the run, which would keep the partition from being tiered.
+            let compacts = state
+                .topic(id.topic)
+                .is_some_and(|topic| topic.config.cleanup_policy.compacts());
+            return partition.is_loading() && !compacts;
+        };
+        !damage::is_repaired_by_offload(&state, id, partition)
+            && partition.read_copies_of(entry).await.is_ok()
+    }
+
+    /// Any run writes all records again, and lets the damaged entries be purged.
+    async fn repair(&mut self, id: PartitionId, partition: &Partition, config: &TopicConfig) {
+        if config.cleanup_policy.compacts() {
+            return self.compact(id, partition, config).await;
         }
+        if let Err(error) = self.rewrite(id, partition).await {
+            tracing::warn!(group = %partition.raft_group(), error = %ErrorChain(&error), "the repair of a partition has not ended");
+        }
+    }
+
+    /// Writes all records again, including those that are only in the archive.
+    async fn rewrite(
+        &mut self,
+        id: PartitionId,
+        partition: &Partition,
+    ) -> Result<(), RewriteError> {
+        if !self.has_room(id, partition).await {
+            return Err(RewriteError::NoRoom);
+        }
+        let mut room = self.node.watch_room();
+        tokio::select! {
+            loaded = partition.load_offloaded(self.node.now_at_least()) => Ok(loaded?),
+            _ = room.wait_for(|room| *room == RecordRoom::DiskFull) => Err(RewriteError::NoRoom),
+        }
+    }
+
+    async fn load(&mut self, id: PartitionId, partition: &Partition) {
+        let Err(error) = self.rewrite(id, partition).await else {
+            return;
+        };
+        let problem = ErrorChain(&error);
         let message = format!("archived records are not brought back to the disks: {problem}");
         let reported_for = 2 * self.node.config.retention_check();
         self.node

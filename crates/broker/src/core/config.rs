@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_archive::ArchiveStore;
+use flotilla_net::ClientCertificates;
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
@@ -24,6 +25,8 @@ pub struct BrokerConfig {
     pub join: Vec<String>,
     /// Authentication settings. `None` turns authentication off and allows everything.
     pub auth: Option<AuthConfig>,
+    /// What the ports of the node demand of clients. `None` without TLS. Standbys compare it with their own setting.
+    pub tls: Option<ClientCertificates>,
     /// Continuous backup and tiered storage. `None` turns both off.
     pub archive: Option<ArchiveConfig>,
     /// Keys for the secrets of subscriptions and connectors. Without them, both can only refer to secrets.
@@ -105,6 +108,7 @@ impl BrokerConfig {
             archive: None,
             secret_keys: None,
             secrets_directory: PathBuf::from("secrets"),
+            tls: None,
             outbound: None,
             has_audit_log: false,
             tracer: None,

@@ -2,6 +2,7 @@
 
 use flotilla_config::QuotaKind;
 use flotilla_protocol::{ApiError, ErrorReason, OffsetRange};
+use flotilla_raft::CopyError;
 use flotilla_raft::{AppendError, ProposeError, ReadError};
 use flotilla_state::groups::{GroupRejection, JobRejection};
 use flotilla_state::metadata::{MetadataRejection, PlanError, SubjectRejection, WorkKind};
@@ -258,8 +259,13 @@ pub(crate) fn from_read(error: ReadError) -> ApiError {
             ApiError::new(ErrorCode::OffsetOutOfRange, message).with_offsets(range)
         }
         ReadError::Damaged(_) => replica_damaged(),
-        ReadError::Archive(_) => ApiError::new(ErrorCode::CorruptData, error.to_string())
-            .with_reason(ErrorReason::ArchiveUnavailable),
+        ReadError::Unreadable(_) | ReadError::NoCopy(CopyError { lost: Some(_), .. }) => {
+            ApiError::new(ErrorCode::CorruptData, error.to_string())
+        }
+        ReadError::Archive(_) | ReadError::NoCopy(_) => {
+            ApiError::new(ErrorCode::CorruptData, error.to_string())
+                .with_reason(ErrorReason::ArchiveUnavailable)
+        }
         ReadError::Incomplete => replica_moved(),
         ReadError::Storage(source) => {
             // Logged as an error because an operator must act: the disk of this node does not return the data
@@ -392,7 +398,7 @@ pub(crate) fn replica_reopened() -> ApiError {
 pub(crate) fn only_replica_damaged(name: &TopicName, index: PartitionIndex) -> ApiError {
     let message = format!(
         "this node's replica of partition {index} of topic {name} is damaged, and no other replica \
-         is reachable: start the other nodes that have a replica"
+         is reachable: start the other nodes that have a replica. If there are none, see \"Damaged replicas\" in the runbooks"
     );
     ApiError::new(ErrorCode::LeaderNotAvailable, message)
 }

@@ -26,6 +26,7 @@ use crate::core::leaders_elsewhere::LeadersElsewhere;
 use crate::core::meters::Meters;
 use crate::core::parts::{BrokerParts, RecordRoom};
 use crate::core::peers::Peers;
+use crate::core::takeover::Takeover;
 use crate::core::time::agreed::AgreedTime;
 use crate::core::time::deletion::{DeletionClock, DeletionTime};
 use crate::core::topic_searches::TopicSearches;
@@ -61,6 +62,7 @@ pub(crate) struct Node {
     pub(crate) deletion_clock: DeletionClock,
     pub(crate) archive: Option<Arc<NodeArchive>>,
     pub(crate) topic_searches: TopicSearches,
+    pub(crate) takeover: Takeover,
     /// Whether deliveries, schedules and capture run on this node.
     pub(crate) runs_workers: AtomicBool,
     parts: BrokerParts,
@@ -110,6 +112,7 @@ impl Node {
             deletion_clock: DeletionClock::default(),
             runs_workers: AtomicBool::new(false),
             topic_searches: TopicSearches::default(),
+            takeover: Takeover::default(),
             config,
             parts,
         })

@@ -106,7 +106,7 @@ impl Node {
         };
         let caught_up = self.catch_up().await;
         caught_up.map_err(|error| majority::unconfirmed(&unknown, error))?;
-        locate_in(&self.state(), name, index)
+        locate_in(&self.state(), name, index).map_err(|error| self.explain_unknown(error))
     }
 
     /// The number of partitions of a topic.

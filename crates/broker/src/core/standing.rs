@@ -5,6 +5,7 @@
 //! that node learned that the cluster is closed, and is in the final point.
 
 use flotilla_protocol::{ApiError, ErrorReason};
+use flotilla_state::metadata::ArchiveInfo;
 use flotilla_state::metadata::{
     ArchiveStanding, KafkaAdminCommand, MetadataCommand, MetadataState, OWN_TOPICS, ReplicaCommand,
     RestoreCommand,
@@ -70,6 +71,9 @@ pub(crate) fn admit_records(
     state: &MetadataState,
     topic: TopicId,
 ) -> Result<(), ApiError> {
+    if node.has_unnoticed_successor(state) {
+        return Err(retired(RETIRED));
+    }
     let message = if state.archive_info().is_closed(topic) {
         "the topic is being deleted: retry the request"
     } else if node
@@ -106,7 +110,10 @@ fn refusal(state: &MetadataState) -> ApiError {
     if state.standing() == ArchiveStanding::Opening {
         return ApiError::new(ErrorCode::Overloaded, OPENING);
     }
-    let message = retirement(state).unwrap_or(HANDING_OVER);
+    retired(retirement(state).unwrap_or(HANDING_OVER))
+}
+
+fn retired(message: &str) -> ApiError {
     ApiError::new(ErrorCode::ConfigInvalid, message).with_reason(ErrorReason::ClusterRetired)
 }
 
@@ -123,6 +130,46 @@ impl Node {
         }
         let state = self.state();
         state.archive_info().writers.is_empty() && state.why_not_new().is_none()
+    }
+
+    fn has_unnoticed_successor(&self, state: &MetadataState) -> bool {
+        let archive = self.archive.as_ref();
+        archive.is_some_and(|archive| archive.successor.has_taken_over(state))
+    }
+
+    /// Whether clients should look for another cluster.
+    pub(crate) fn is_superseded(&self) -> bool {
+        let state = self.state();
+        retirement(&state).is_some() || self.has_unnoticed_successor(&state)
+    }
+
+    /// Why a load balancer must not send clients to this cluster. `None` for the primary, and without an archive.
+    pub(crate) fn why_not_primary(&self) -> Option<&'static str> {
+        let state = self.state();
+        match state.standing() {
+            _ if self.is_standby() => Some("the cluster is a standby"),
+            standing if standing.accepts_writes() && !self.has_unnoticed_successor(&state) => {
+                // Another cluster may be the writer.
+                let is_unproven = self.archive.is_some()
+                    && state.format_level() >= ArchiveInfo::LEVEL
+                    && state.archive_info().writers.is_empty();
+                is_unproven.then_some("the cluster has never written to its archive")
+            }
+            ArchiveStanding::Closing | ArchiveStanding::Closed => Some("the cluster hands over"),
+            ArchiveStanding::Opening => {
+                Some("the cluster has not written its first recovery point")
+            }
+            _ => Some("the cluster is retired"),
+        }
+    }
+
+    /// A standby has no topics, and must not advise creating one. The code stays, because programs depend on it.
+    pub(crate) fn explain_unknown(&self, error: ApiError) -> ApiError {
+        if error.code != ErrorCode::UnknownTopic || !self.is_standby() {
+            return error;
+        }
+        let message = "this cluster is a standby, and has no topics: connect to the primary, or run `flotilla standby promote`";
+        ApiError::new(error.code, message).with_reason(ErrorReason::ClusterStandby)
     }
 
     pub(crate) fn refuse_on_standby(&self) -> Result<(), ApiError> {

@@ -29,8 +29,33 @@ pub struct ArchiveBody {
     /// The failed ones among them.
     errors: u64,
     problems: Vec<String>,
+    /// What does not affect the state. On a standby, it includes what would differ from the primary after a promotion.
+    warnings: Vec<String>,
+    /// On a primary: the standbys that have reported through the archive.
+    standbys: Vec<StandbyBody>,
+    /// The topics that are not tiered, but have records only in the archive. At most 100, the largest first.
+    unloaded_topics: Vec<UnloadedTopicBody>,
+    /// Set while a check reads all records.
+    check_percent: Option<u32>,
     /// Those of the requested topic.
     partitions: Vec<ArchivedPartitionBody>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct StandbyBody {
+    /// 16 hexadecimal digits.
+    id: String,
+    /// `ready`, `not-ready` or `gone`.
+    state: &'static str,
+    /// For how long it has not reported, at least.
+    silent_ms: u64,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct UnloadedTopicBody {
+    topic: String,
+    /// What one replica needs on the disks, at most.
+    bytes: u64,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -46,6 +71,18 @@ struct ArchivedPartitionBody {
 
 impl From<&ArchiveDescription> for ArchiveBody {
     fn from(archive: &ArchiveDescription) -> Self {
+        let standbys = archive.standbys.iter().map(|standby| StandbyBody {
+            id: format!("{:016x}", standby.id),
+            state: standby.state(),
+            silent_ms: standby.silent_for.as_millis() as u64,
+        });
+        let unloaded = archive
+            .unloaded_topics
+            .iter()
+            .map(|unloaded| UnloadedTopicBody {
+                topic: unloaded.topic.clone(),
+                bytes: unloaded.bytes,
+            });
         Self {
             state: archive.state.as_str(),
             role: archive.role.map(ArchiveRole::as_str),
@@ -59,6 +96,10 @@ impl From<&ArchiveDescription> for ArchiveBody {
             requests: archive.requests,
             errors: archive.errors,
             problems: archive.problems.clone(),
+            warnings: archive.warnings.clone(),
+            standbys: standbys.collect(),
+            unloaded_topics: unloaded.collect(),
+            check_percent: archive.check_percent,
             partitions: archive.partitions.iter().map(Into::into).collect(),
         }
     }

@@ -58,7 +58,7 @@ pub struct StopCheckBody {
 
 #[derive(Debug, Serialize, ToSchema)]
 struct StopObstacleBody {
-    /// `no-majority`, `no-leader`, `changing-voters`, `too-few-replicas` or `earlier-release`.
+    /// `no-majority`, `no-leader`, `changing-voters`, `too-few-replicas`, `earlier-release`, `cannot-take-over` or `takeover-unchecked`.
     code: &'static str,
     reason: String,
     /// True if waiting does not help.

@@ -3,6 +3,7 @@
 use flotilla_client::admin::NodeCondition;
 
 use crate::findings::{Finding, Findings, Severity};
+use crate::takeover::is_about_takeover;
 
 /// How the conditions of one kind are shown.
 struct Kind {
@@ -37,6 +38,24 @@ const KINDS: &[Kind] = &[
         severity: Severity::Critical,
         advice: "move the clients to the cluster that has taken the archive over: see \"Archive\" in the runbooks",
         command: "flotilla archive status",
+    },
+    Kind {
+        code: "standby-gone",
+        severity: Severity::Warning,
+        advice: "start the standby, and let it reach the archive; if it was removed on purpose, run `flotilla archive acknowledge`",
+        command: "flotilla archive status",
+    },
+    Kind {
+        code: "replica-damaged",
+        severity: Severity::Warning,
+        advice: "the cluster repairs it; check the disk, and see \"Damaged replicas\" in the runbooks if the finding stays",
+        command: "",
+    },
+    Kind {
+        code: "records-unreadable",
+        severity: Severity::Critical,
+        advice: "bring a copy back, or give the records up; all others can be read: see \"Damaged replicas\" in the runbooks",
+        command: "",
     },
     Kind {
         code: "standby-in-use",
@@ -179,7 +198,7 @@ const UNKNOWN: Kind = Kind {
 pub(crate) fn examine(findings: &mut Findings, conditions: &[NodeCondition]) {
     for condition in conditions
         .iter()
-        .filter(|condition| !is_about_own_chain(condition))
+        .filter(|condition| !is_about_own_chain(condition) && !is_about_takeover(condition))
     {
         let known = KINDS.iter().find(|kind| kind.code == condition.kind);
         let kind = known.unwrap_or(&UNKNOWN);

@@ -1,6 +1,8 @@
 //! The state of a cluster at one time.
 
-use flotilla_client::admin::{ClusterSurvey, NodeReport, QuotaUsage, Surveyor, TransactionSummary};
+use flotilla_client::admin::{
+    ArchiveDescription, ClusterSurvey, NodeReport, QuotaUsage, Surveyor, TransactionSummary,
+};
 use flotilla_client::internal::SCHEDULED_TOPIC;
 use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 
@@ -9,7 +11,8 @@ use crate::findings::{Finding, Findings, Severity};
 use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
 use crate::{
-    access_rules, conditions, nodes, placement, recoveries, topics, transactions, visibility, work,
+    access_rules, conditions, nodes, placement, recoveries, takeover, topics, transactions,
+    visibility, work,
 };
 
 #[derive(Debug)]
@@ -23,6 +26,8 @@ pub struct Examination {
     transactions: Result<Vec<TransactionSummary>, ClientError>,
     undecoded_keys: Result<UndecodedKeys, ClientError>,
     second_queues: Result<SecondQueues, ClientError>,
+    /// `None` if the caller may not describe the cluster.
+    archive: Option<Result<ArchiveDescription, ClientError>>,
     /// The kinds of things of which the caller may not describe all.
     partly_hidden: Vec<&'static str>,
     /// Of the caller. `None` if the conditions of the nodes show all quotas.
@@ -46,8 +51,9 @@ impl Examination {
         nodes: impl Future<Output = Result<Vec<NodeReport>, ClientError>>,
         now: Timestamp,
     ) -> Result<Self, ClientError> {
-        let (survey, nodes, rules, transactions, partly_hidden) = tokio::join!(
+        let (survey, archive, nodes, rules, transactions, partly_hidden) = tokio::join!(
             Box::pin(surveyor.survey(now)),
+            Box::pin(admin.describe_archive(None)),
             nodes,
             admin.list_access_rules(),
             Box::pin(admin.list_transactions()),
@@ -71,6 +77,7 @@ impl Examination {
             keys,
             transactions,
             partly_hidden,
+            archive: Some(archive),
             quota: None,
             scope: Scope::Cluster,
         })
@@ -97,6 +104,7 @@ impl Examination {
             keys: None,
             transactions,
             partly_hidden: Vec::new(),
+            archive: None,
             quota: Some(quota),
             scope: Scope::Visible,
         })
@@ -105,10 +113,12 @@ impl Examination {
     /// The worst first.
     pub fn findings(&self) -> Vec<Finding> {
         let (mut findings, survey) = (Findings::default(), &self.survey);
-        conditions::examine(
-            &mut findings,
-            survey.conditions.as_deref().unwrap_or_default(),
-        );
+        let node_conditions = survey.conditions.as_deref().unwrap_or_default();
+        conditions::examine(&mut findings, node_conditions);
+        takeover::examine_nodes(&mut findings, node_conditions);
+        if let Some(Ok(archive)) = &self.archive {
+            takeover::examine_archive(&mut findings, archive);
+        }
         if self.scope == Scope::Cluster {
             let reports = self.nodes.as_deref().unwrap_or_default();
             nodes::examine(&mut findings, survey, reports);
@@ -164,6 +174,12 @@ impl Examination {
             (
                 "quotas",
                 self.quota.as_ref().and_then(|quota| quota.as_ref().err()),
+            ),
+            (
+                "standbys and the archive",
+                self.archive
+                    .as_ref()
+                    .and_then(|archive| archive.as_ref().err()),
             ),
             ("access rules", self.rules.as_ref().err()),
             (

@@ -17,6 +17,7 @@ mod quota;
 mod recoveries;
 mod replication;
 mod share_groups;
+mod takeover;
 mod topics;
 mod transactions;
 mod unmatched_rules;

@@ -25,7 +25,7 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, recoverie
         let age_ms =
             (survey.taken_at.as_millis()).saturating_sub(recovery.recovered_at.as_millis());
         let age = Duration::from_millis(age_ms.try_into().unwrap_or(0));
-        if age >= REPORTED_FOR {
+        if age >= REPORTED_FOR || is_handover(recovery) {
             continue;
         }
         let severity = match age < WARNING_FOR {
@@ -35,6 +35,14 @@ pub(crate) fn examine(findings: &mut Findings, survey: &ClusterSurvey, recoverie
         examine_losses(findings, severity, recovery, age);
         examine_positions(findings, severity, recovery, survey);
     }
+}
+
+/// Only a promotion from a final point has no survivors and loses nothing.
+fn is_handover(recovery: &Recovery) -> bool {
+    let mut partitions = recovery.partitions.iter();
+    recovery.survivors.is_empty()
+        && !recovery.partitions.is_empty()
+        && partitions.all(|one| one.loss == RecordLoss::Nothing)
 }
 
 fn examine_losses(findings: &mut Findings, severity: Severity, recovery: &Recovery, age: Duration) {
@@ -74,7 +82,7 @@ fn event_and_advice(recovery: &Recovery, age: Duration) -> (String, &'static str
         return (
             format!("the cluster was restored from a backup or an archive {age} ago"),
             "publish the records since the recovery point again, repeat later changes of topics, keys and access rules, \
-             and resume subscriptions and connectors, as docs/backup.md describes",
+             and resume the subscriptions and connectors that are paused, as docs/backup.md describes",
         );
     }
     let lost_nodes = listed(recovery.lost_nodes.iter().map(ToString::to_string));
@@ -83,7 +91,8 @@ fn event_and_advice(recovery: &Recovery, age: Duration) -> (String, &'static str
             "the cluster was recovered from a lost majority {age} ago, without nodes {}",
             lost_nodes.as_deref().unwrap_or("that were lost")
         ),
-        "publish lost records again, repeat the last changes of topics, keys and access rules, and add nodes, \
+        "publish lost records again, or copy them from an earlier point of the archive with `flotilla restore`; repeat the last \
+         changes of topics, keys and access rules, and add nodes, \
          as docs/runbooks.md#lost-majority describes",
     )
 }
@@ -146,7 +155,7 @@ fn examine_positions(
 }
 
 /// The first of the names. `None` if there are none.
-fn listed(mut names: impl Iterator<Item = String>) -> Option<String> {
+pub(crate) fn listed(mut names: impl Iterator<Item = String>) -> Option<String> {
     let first: Vec<_> = names.by_ref().take(NAMES_MAX).collect();
     match names.count() {
         _ if first.is_empty() => None,

@@ -14,6 +14,11 @@ pub trait NodeStatus: Send + Sync + 'static {
         None
     }
 
+    /// Set while the cluster is a standby, hands over, or is retired.
+    fn why_not_primary(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Set while the node reaches no majority of the nodes.
     fn missing_majority(&self) -> Option<MissingMajority> {
         None

@@ -120,6 +120,10 @@ async fn read(
             tracing::warn!(client = %session.address, "closed the connection of a Kafka producer to keep its records in order: it does not pause after an error, raise its retry.backoff.ms");
             return;
         }
+        if session.must_depart() {
+            tracing::debug!(client = %session.address, "closed the connection of a Kafka client, so that it looks for the successor of this cluster");
+            return;
+        }
         if !reads_ahead(&mut frames, queue).await {
             stop.run_until_cancelled(session.throttle.pause()).await;
         }

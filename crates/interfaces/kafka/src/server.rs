@@ -16,6 +16,7 @@ use crate::config::KafkaConfig;
 use crate::connection;
 use crate::meters::Meters;
 use crate::session::Session;
+use crate::session::departures::Departures;
 use crate::session::member_ids::MemberIds;
 use crate::session::share_drain::ShareDrain;
 use crate::socket::Stream;
@@ -27,6 +28,7 @@ pub struct KafkaServer {
     callers: Callers,
     local: Arc<dyn LocalBroker>,
     member_ids: Arc<MemberIds>,
+    departures: Arc<Departures>,
     share_drain: ShareDrain,
 }
 
@@ -37,6 +39,7 @@ impl KafkaServer {
             callers,
             local,
             member_ids: Arc::new(MemberIds::new()),
+            departures: Arc::default(),
             share_drain: ShareDrain::default(),
         }
     }
@@ -110,6 +113,7 @@ impl KafkaServer {
             certificate,
         );
         session.shares.drain = self.share_drain.clone();
+        session.departures = Arc::clone(&self.departures);
         session.is_plain = stream.plain().is_some();
         async move { connection::serve(stream, Arc::new(session), &stop).await }
     }

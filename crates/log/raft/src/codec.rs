@@ -65,6 +65,10 @@ impl Reader {
     }
 
     /// The remaining bytes.
+    pub(crate) fn is_at_end(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
     pub(crate) fn rest(self) -> Bytes {
         self.bytes
     }

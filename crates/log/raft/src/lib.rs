@@ -47,7 +47,7 @@ mod rows;
 mod runtime;
 mod type_config;
 
-pub use archive::{Archive, CommittedBatches};
+pub use archive::{Archive, CommittedBatches, Copies, CopyError, DamagedRecords};
 pub use codec::DecodeError;
 pub use config::{RaftConfig, RaftConfigError};
 pub use group::{Lag, Leadership, ProposeError, ReplicaProgress};

@@ -210,14 +210,11 @@ impl Engine {
     /// Records an error if it means that stored entries of a group are damaged, unless the life in which it
     /// occurred has ended.
     pub(crate) fn note_damage(&self, log: &SealedLog, life: Life, error: &StorageError) {
-        let is_damage = matches!(
-            error,
-            StorageError::DamagedEntry { .. } | StorageError::MissingEntry { .. }
-        );
-        if !is_damage {
+        let Some(index) = error.damaged_entry() else {
             return;
-        }
-        let alarm = log.in_life(|now| (now == life).then(|| self.damage.note(log.group, error)));
+        };
+        let note = || self.damage.note(log.group, index, error);
+        let alarm = log.in_life(|now| (now == life).then(note));
         if let Some(alarm) = alarm {
             alarm.raise(log.group, error);
         }

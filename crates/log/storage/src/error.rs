@@ -122,6 +122,14 @@ pub enum StorageError {
 }
 
 impl StorageError {
+    /// The entry, if the error means that a sealed one is damaged or missing.
+    pub const fn damaged_entry(&self) -> Option<LogIndex> {
+        match self {
+            Self::DamagedEntry { index, .. } | Self::MissingEntry { index, .. } => Some(*index),
+            _ => None,
+        }
+    }
+
     /// The innermost cause. The outer messages do not repeat the text of their source.
     pub fn root_cause(&self) -> &(dyn Error + 'static) {
         let mut innermost: &(dyn Error + 'static) = self;

@@ -9,6 +9,7 @@ use flotilla_types::{LogId, LogIndex, RaftGroupId, Term};
 use crate::engine::Engine;
 use crate::entry::{Completion, LogBounds, LogEntry};
 use crate::error::StorageError;
+use crate::holes;
 use crate::lend::{self, LentEntry};
 use crate::life::Life;
 use crate::read;
@@ -123,6 +124,21 @@ impl GroupLog {
 
     pub fn bounds(&self) -> LogBounds {
         self.engine.journal.bounds(self.id())
+    }
+
+    /// The consecutive entries that cannot be read, around one that a read has found damaged. May wait for the disk.
+    pub fn damaged_around(&self, index: LogIndex) -> Result<Range<LogIndex>, StorageError> {
+        holes::damaged_around(&self.engine, &self.sealed, index)
+    }
+
+    /// The last entry that is known to be damaged. When all of them are purged, this call ends the damage of the group.
+    pub fn last_damaged(&self) -> Option<LogIndex> {
+        self.engine.damage.last_from(self.id(), self.sealed.start())
+    }
+
+    /// One entry of each range that [`Self::damaged_around`] has recently found. Some may be purged.
+    pub fn damaged_places(&self) -> Vec<LogIndex> {
+        self.engine.damage.range_ends(self.id())
     }
 
     /// The term of an entry that exists, or of the last purged one.

@@ -29,6 +29,7 @@ mod entry;
 mod error;
 mod group;
 mod health;
+mod holes;
 mod identity;
 mod journal;
 mod lend;

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use flotilla_types::LogId;
 use flotilla_types::{ErrorChain, LogIndex};
 use parking_lot::Mutex;
 
@@ -21,6 +22,7 @@ use crate::health::scrub_meter::ScrubMeter;
 use crate::health::sealing_failures::SealingFailures;
 use crate::health::space::Space;
 use crate::health::write_pressure::PressureGauge;
+use crate::holes::lost_pieces;
 use crate::journal::{Journal, JournalConfig, Recovered, RecoveredGroup, Writer};
 use crate::pieces::Piece;
 use crate::recent_reads::RecentReads;
@@ -281,7 +283,7 @@ fn reconcile(engine: &Engine, stored: Stored, recovered: &Recovered) -> Result<(
             let log = groups.open(id);
             log.recovered(stored.life(id));
             pieces.iter().for_each(|piece| stored.catalog.retain(piece));
-            miss(engine, &log, LogIndex::new(0), pieces);
+            miss(engine, &log, LogIndex::new(0), pieces, Vec::new());
         }
     }
     *engine.catalog.lock() = stored.catalog;
@@ -297,7 +299,8 @@ fn join(engine: &Engine, log: &SealedLog, pieces: Vec<Piece>, known: &RecoveredG
         log.set_purged(life, purged);
     }
     if let Some(missing) = first_missing(known, &pieces) {
-        return miss(engine, log, missing, pieces);
+        let lost = lost_files(known, &pieces);
+        return miss(engine, log, missing, pieces, lost);
     }
     for piece in pieces {
         log.put(life, piece);
@@ -307,9 +310,31 @@ fn join(engine: &Engine, log: &SealedLog, pieces: Vec<Piece>, known: &RecoveredG
     }
 }
 
-/// Closes a group until it is reset.
-fn miss(engine: &Engine, log: &SealedLog, index: LogIndex, remaining: Vec<Piece>) {
-    log.set_missing(index, remaining);
+/// What stands for the missing sealed entries. Empty if the journal has lost entries.
+fn lost_files(known: &RecoveredGroup, pieces: &[Piece]) -> Vec<Piece> {
+    let after = |id: Option<LogId>| id.map_or(LogIndex::new(0), |id| id.index.next());
+    let sealed_end = after(known.sealed);
+    let (journal_start, journal_end) = match known.range {
+        Some((first, last)) => (first.index, last.index.next()),
+        None => (sealed_end, sealed_end),
+    };
+    let pieces_end = pieces.last().map(|last| last.last.next());
+    if pieces_end > Some(journal_end.max(sealed_end)) {
+        return Vec::new();
+    }
+    let sealed = after(known.last_purged)..sealed_end.max(journal_start);
+    lost_pieces(pieces, sealed)
+}
+
+/// Closes a group until it is reset, or opened with its holes.
+fn miss(
+    engine: &Engine,
+    log: &SealedLog,
+    index: LogIndex,
+    remaining: Vec<Piece>,
+    lost: Vec<Piece>,
+) {
+    log.set_missing(index, remaining, lost);
     let group = log.group;
     engine.note_damage(
         log,
@@ -371,7 +396,7 @@ fn failed(dir: &Path, error: TablesError) -> OpenError {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_types::{LogId, Term};
+    use flotilla_types::Term;
 
     use super::*;
 

@@ -48,6 +48,8 @@ struct State {
     purged: Option<LogId>,
     removed: bool,
     missing: Option<LogIndex>,
+    /// With a missing entry: what fills the gaps between the retired pieces. Empty if the end of the log is lost too.
+    lost: Vec<Piece>,
 }
 
 impl State {
@@ -339,10 +341,28 @@ impl SealedLog {
         self.state.lock().missing
     }
 
-    pub(crate) fn set_missing(&self, index: LogIndex, remaining: Vec<Piece>) {
+    pub(crate) fn set_missing(&self, index: LogIndex, remaining: Vec<Piece>, lost: Vec<Piece>) {
         let mut state = self.state.lock();
         state.missing = Some(index);
         state.retired = remaining;
+        state.lost = lost;
+    }
+
+    /// Makes the remaining pieces readable. Returns the lost ones, or none if nothing has changed.
+    pub(crate) fn accept_lost_pieces(&self) -> Vec<Piece> {
+        let mut state = self.state.lock();
+        let lost = std::mem::take(&mut state.lost);
+        if lost.is_empty() {
+            return lost;
+        }
+        let mut pieces = std::mem::take(&mut state.retired);
+        pieces.extend(&lost);
+        pieces.sort_by_key(|piece| piece.last);
+        for piece in pieces {
+            state.pieces.put(piece);
+        }
+        state.missing = None;
+        lost
     }
 }
 

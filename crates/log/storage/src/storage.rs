@@ -17,6 +17,7 @@ use crate::health::dead_space::DeadSpace;
 use crate::health::sealing_failures::SealingError;
 use crate::health::usage::Usage;
 use crate::health::write_pressure::{PressureListener, WritePressure};
+use crate::holes;
 use crate::identity::Identity;
 use crate::open;
 use crate::retention::{Retention, RunClass};
@@ -123,6 +124,13 @@ impl Storage {
         match sealed.missing() {
             Some(index) => Err(StorageError::MissingEntry { group: id, index }),
             None => Ok(GroupLog::new(Arc::clone(&self.engine), sealed)),
+        }
+    }
+
+    /// Lets [`Self::group`] open a group of which segments were missing at the start. It stays damaged.
+    pub fn accept_lost_segments(&self, id: RaftGroupId) {
+        if let Some(log) = self.engine.sealed_log(id) {
+            holes::accept_lost_files(&self.engine, &log);
         }
     }
 

@@ -20,7 +20,9 @@ pub use crate::administration::{
     TopicSpec, TopicSummary, WorkChange,
 };
 pub use crate::administration::{AccessChange, AccessPreview, NewOwner, StoppedWork, WorkOwner};
-pub use crate::administration::{ArchiveDescription, ArchiveRole, ArchiveState, ArchivedPartition};
+pub use crate::administration::{
+    ArchiveDescription, ArchiveRole, ArchiveState, ArchivedPartition, KnownStandby, UnloadedTopic,
+};
 pub use crate::administration::{
     AssignedTopic, FactorChange, GroupRisk, MoveStatus, PlacementRisks, Reassignment,
     ReplicaChange, ReplicaGoal,

@@ -14,10 +14,12 @@ use crate::backup::listing::{self, PointsArgs, SourceArgs};
 use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, or_dash};
+use crate::promotion::describe;
 use crate::prompt::{Confirmation, Prompt};
 use crate::{Exit, Output};
 
 const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(500);
+const LOAD_BEGUN: &str = "the cluster loads the records, even if this command is interrupted; `flotilla doctor` shows obstacles";
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ArchiveCommand {
@@ -31,17 +33,20 @@ pub enum ArchiveCommand {
     Points(PointsArgs),
     /// List the deleted topics that `restore --topic` can bring back; needs no cluster
     DeletedTopics(SourceArgs),
-    /// Let the cluster look for missing objects now, and copy again what its disks have
+    /// Let the cluster read the whole archive now, and copy again what is damaged or missing and on its disks
     Check,
     /// Make this cluster the writer of its archive again, after it has met a copy of itself or was retired
     Claim(Confirmation),
-    /// Accept that earlier recovery points are lost
+    /// Accept that earlier recovery points are lost, or that a standby is gone
     Acknowledge,
     /// Bring the records of a topic that are only in the archive back to the disks
     Load {
         /// A topic without a local retention
-        #[arg(value_parser = TopicName::parse)]
-        topic: TopicName,
+        #[arg(value_parser = TopicName::parse, required_unless_present = "all")]
+        topic: Option<TopicName>,
+        /// Load all topics without a local retention, if they fit on the disks together
+        #[arg(long, conflicts_with = "topic")]
+        all: bool,
     },
 }
 
@@ -53,10 +58,13 @@ pub(crate) async fn run(
         ArchiveCommand::Status { check } => return status(check, context).await,
         ArchiveCommand::Points(args) => return listing::points(args, context).await,
         ArchiveCommand::DeletedTopics(args) => return listing::deleted_topics(args, context).await,
-        ArchiveCommand::Load { topic } => return load(&topic, context).await,
+        ArchiveCommand::Load {
+            topic: Some(topic), ..
+        } => return load(&topic, context).await,
+        ArchiveCommand::Load { topic: None, .. } => return load_all(context).await,
         ArchiveCommand::Check => (
             ArchiveAction::Check,
-            "the check has begun: `archive status` shows what it finds",
+            "the check has begun: `archive status` shows its progress, and what it finds",
         ),
         ArchiveCommand::Acknowledge => (ArchiveAction::Acknowledge, "no loss is reported any more"),
         ArchiveCommand::Claim(confirmation) => {
@@ -95,7 +103,7 @@ async fn load(topic: &TopicName, context: Context<'_>) -> Result<Exit, CommandEr
         .call(&request)
         .await
         .map_err(CommandError::cluster(&operation))?;
-    output.note("the cluster loads the records, even if this command is interrupted; `flotilla doctor` shows obstacles");
+    output.note(LOAD_BEGUN);
     let mut asked_at = None;
     loop {
         let archive = admin
@@ -129,6 +137,48 @@ async fn load(topic: &TopicName, context: Context<'_>) -> Result<Exit, CommandEr
     }
 }
 
+async fn load_all(context: Context<'_>) -> Result<Exit, CommandError> {
+    let Context { global, output, .. } = context;
+    let admin = global.admin().await?;
+    let request = ControlArchiveRequest {
+        action: ArchiveAction::LoadAll.into(),
+        topic: String::new(),
+    };
+    let begun = Backups::new(&admin).call(&request).await;
+    begun.map_err(CommandError::cluster("load all topics"))?;
+    output.note(LOAD_BEGUN);
+    loop {
+        let archive = describe(&admin).await?;
+        if archive.role != Some(ArchiveRole::Primary) {
+            let message =
+                "this cluster is not the primary: `flotilla archive status` shows its role";
+            return Err(CommandError::Check {
+                message: message.to_owned(),
+            });
+        }
+        // A new leader knows no topics before it has read a point.
+        if archive.last_point_at.is_some() && archive.unloaded_topics.is_empty() {
+            output.clear_progress();
+            output.result(
+                "archive",
+                "load",
+                "all records of topics that are not tiered are on the disks",
+                global.output,
+            )?;
+            return Ok(Exit::Done);
+        }
+        if output.can_show_progress(false) {
+            let bytes: u64 = archive
+                .unloaded_topics
+                .iter()
+                .map(|unloaded| unloaded.bytes)
+                .sum();
+            output.progress(format_args!("{} MiB are left", bytes.div_ceil(1 << 20)));
+        }
+        sleep(LOAD_POLL_INTERVAL).await;
+    }
+}
+
 pub(crate) async fn status(check: bool, context: Context<'_>) -> Result<Exit, CommandError> {
     let Context { global, output, .. } = context;
     let archive = global.admin().await?.describe_archive(None).await;
@@ -157,6 +207,20 @@ fn print_status(archive: &ArchiveDescription, output: &mut Output) -> Result<(),
     if let Some(step) = &archive.takeover {
         output.line(format_args!("takeover: {step}"))?;
     }
+    for standby in &archive.standbys {
+        let silence = match standby.silent_for.as_secs() {
+            seconds if standby.is_gone => format!(", no report for {seconds} s"),
+            _ => String::new(),
+        };
+        output.line(format_args!(
+            "standby {:016x}: {}{silence}",
+            standby.id,
+            standby.state()
+        ))?;
+    }
+    if let Some(percent) = archive.check_percent {
+        output.line(format_args!("check: {percent}% of the records are read"))?;
+    }
     let mut table = Table::new([
         "NODE",
         "ARCHIVED BYTES",
@@ -174,6 +238,9 @@ fn print_status(archive: &ArchiveDescription, output: &mut Output) -> Result<(),
         or_dash(archive.url.as_ref()),
     ]);
     output.line(table)?;
+    for warning in &archive.warnings {
+        output.line(format_args!("warning: {warning}"))?;
+    }
     let mut problems = archive.problems.iter();
     problems.try_for_each(|problem| output.line(format_args!("problem: {problem}")))
 }

@@ -16,7 +16,7 @@ pub struct PromoteArgs {
     /// Do not wait to see that the primary has stopped writing. If it runs, it is retired, and its last writes are lost
     #[arg(long)]
     take_over: bool,
-    /// Go on although the last point is incomplete, objects are damaged, or a key for secrets is missing
+    /// Go on although the last point is incomplete, objects are damaged, a key for secrets is missing, or only the primary authenticates
     #[arg(long)]
     accept_problems: bool,
     #[command(flatten)]

@@ -149,7 +149,7 @@ pub(crate) struct RecoverArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Continue even if this node sees no lost majority, or an unknown process listens at the address of a node
+    /// Continue even if this node sees no lost majority, an unknown process listens at the address of a node, or the archive cannot be read
     #[arg(long)]
     pub(crate) force: bool,
     #[command(flatten)]

@@ -48,6 +48,20 @@ pub struct CaptureConfig {
     pub scratch: Scratch,
 }
 
+impl CaptureConfig {
+    /// For one connector.
+    pub(crate) fn context(&self, client: Client) -> Context {
+        Context {
+            client,
+            outbound: self.outbound.clone(),
+            clock: Arc::clone(&self.clock),
+            secrets: Secrets::new(self.secrets_directory.clone()),
+            secret_keys: self.secret_keys.clone(),
+            scratch: self.scratch.clone(),
+        }
+    }
+}
+
 struct Connectors {
     client: Client,
     config: CaptureConfig,
@@ -180,14 +194,7 @@ impl Connectors {
     }
 
     fn context(&self) -> Context {
-        Context {
-            client: self.client.clone(),
-            outbound: self.config.outbound.clone(),
-            clock: Arc::clone(&self.config.clock),
-            secrets: Secrets::new(self.config.secrets_directory.clone()),
-            secret_keys: self.config.secret_keys.clone(),
-            scratch: self.config.scratch.clone(),
-        }
+        self.config.context(self.client.clone())
     }
 
     /// The start that follows fulfils these requests.

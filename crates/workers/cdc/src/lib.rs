@@ -51,7 +51,9 @@ mod setup;
 mod sink;
 mod steps;
 mod tables;
+mod takeover;
 mod verify;
 
 pub use connectors::{CaptureConfig, run};
 pub use context::Scratch;
+pub use takeover::check_takeover;

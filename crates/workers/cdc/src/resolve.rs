@@ -30,12 +30,39 @@ pub(crate) async fn resolve(
     context: &Context,
     slot: &OwnSlot,
 ) -> Result<(ConnectorSettings, Source), CaptureError> {
-    let name = connector.work.name.as_str();
-    let opened = open(name, &connector.work.properties, context)?;
+    let resolved = with_secrets(connector, context)?;
+    let mut settings = parse(connector, resolved).await?;
+    if slot.has_plain_name {
+        settings.use_plain_name();
+    }
+    let mut source = source(connector, &settings, context)?;
+    source.slot = slot
+        .exists
+        .then(|| self::own_name(&settings, slot).to_owned());
+    Ok((settings, source))
+}
+
+/// The properties with the values of their secrets. The error contains none.
+pub(crate) fn with_secrets(
+    connector: &OwnedConnector,
+    context: &Context,
+) -> Result<Properties, CaptureError> {
+    let opened = open(
+        connector.work.name.as_str(),
+        &connector.work.properties,
+        context,
+    )?;
     let resolved = substitute(&opened, |placeholder| {
         value(placeholder, connector, context)
     });
-    let resolved = resolved.map_err(|error| CaptureError::Permanent(error.to_string()))?;
+    resolved.map_err(|error| CaptureError::Permanent(error.to_string()))
+}
+
+pub(crate) async fn parse(
+    connector: &OwnedConnector,
+    resolved: Properties,
+) -> Result<ConnectorSettings, CaptureError> {
+    let name = connector.work.name.as_str();
     let owner = owner_rights(&connector.owner)
         .principal
         .clone()
@@ -46,15 +73,7 @@ pub(crate) async fn resolve(
     let parsed = flotilla_compute::run(&share, parse).await;
     let parsed = parsed.map_err(|error| CaptureError::Transient(error.to_string()))?;
     let parsed = parsed.map_err(|error| CaptureError::Permanent(error.to_string()))?;
-    let mut settings = parsed.settings;
-    if slot.has_plain_name {
-        settings.use_plain_name();
-    }
-    let mut source = source(connector, &settings, context)?;
-    source.slot = slot
-        .exists
-        .then(|| self::own_name(&settings, slot).to_owned());
-    Ok((settings, source))
+    Ok(parsed.settings)
 }
 
 /// Connects to the database of a connector.
@@ -119,7 +138,7 @@ fn value(
     }
 }
 
-fn source(
+pub(crate) fn source(
     connector: &OwnedConnector,
     settings: &ConnectorSettings,
     context: &Context,

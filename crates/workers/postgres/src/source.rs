@@ -148,6 +148,11 @@ impl Target {
 }
 
 impl TlsSettings {
+    /// Fails if a connection could not use the files.
+    pub fn check(&self) -> Result<(), TlsError> {
+        self.load().map(drop)
+    }
+
     /// Reads the files. `None` if connections are not encrypted.
     pub(crate) fn load(&self) -> Result<Option<DatabaseTls>, TlsError> {
         let check = match (self.mode, &self.authorities) {

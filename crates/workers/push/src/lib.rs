@@ -42,6 +42,7 @@ mod retries;
 mod select;
 mod settings;
 mod subscriptions;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod throttle;
@@ -49,3 +50,4 @@ mod topic;
 mod trace;
 
 pub use subscriptions::{PushConfig, run};
+pub use takeover::check_takeover;

@@ -14,7 +14,7 @@ use flotilla_types::{PartitionId, PartitionIndex, TopicId};
 pub use self::comparison::compare;
 pub use self::scrub::{Scrubbed, confirm, find_lost_base, is_mended, scrub_next};
 pub use self::sweep::{find_absent, sweep};
-pub use self::verification::{verify_additions, verify_local};
+pub use self::verification::{verify_additions, verify_all, verify_local};
 use crate::{ArchiveError, Extent, Point};
 
 /// A partition has at most this many entries in the damage of a point. A later check finds the others again.

@@ -6,6 +6,7 @@ use futures::{StreamExt, stream};
 use super::{add_damage, damage_of};
 use crate::blob::ObjectName;
 use crate::index::{read_extents, saved_partitions};
+use crate::read_blob;
 use crate::{ArchiveError, ArchiveStore, Extent, Point, SavedPartition, saved_bytes};
 
 /// Number of partitions that are read at the same time.
@@ -25,6 +26,21 @@ pub async fn verify_additions(
         name.is_some_and(|name| name.point > verified)
     };
     verify(store, point, &is_added, &|_| ()).await
+}
+
+/// Reads all records, and the objects without records. `on_progress` gets a percentage.
+pub async fn verify_all(
+    store: &ArchiveStore,
+    point: &Point,
+    on_progress: &(dyn Fn(u64) + Sync),
+) -> Result<Vec<Damage>, ArchiveError> {
+    let mut found = verify(store, point, &|_, _| true, on_progress).await?;
+    for blob in point.metadata.iter().chain(&point.bases) {
+        if let Err(error) = read_blob(store, blob).await {
+            found.push(damage_of(None, error)?);
+        }
+    }
+    Ok(found)
 }
 
 /// Reads the records that the disks of the cluster have too. `on_progress` gets a percentage.

@@ -13,9 +13,11 @@ use parking_lot::Mutex;
 
 use self::cache::Cache;
 use self::download::Download;
-use crate::index::{decode_page, final_end, is_page, overlapping, saved_in};
+use crate::index::{decode_page, final_end, is_page, overlapping, saved_end, saved_in};
 use crate::points::Owner;
-use crate::{ArchiveError, ArchiveStore, ArchivedBatch, Extent, Point, block, points};
+use crate::{
+    ArchiveError, ArchiveStore, ArchivedBatch, Extent, Point, SavedPartition, block, points,
+};
 
 /// Number of extents that are downloaded ahead of a reader.
 const EXTENTS_AHEAD: usize = 8;
@@ -94,6 +96,49 @@ impl Reader {
             }
             read => read,
         }
+    }
+
+    /// The end of the archived records around an offset that is also on a disk. `None` if the archive lacks it. A record that a
+    /// compaction has left counts only if it was saved after that `run`.
+    pub async fn copy_end(
+        &self,
+        owner: &Owner,
+        id: PartitionId,
+        offset: u64,
+        run: Option<u64>,
+    ) -> Result<Option<u64>, ArchiveError> {
+        let end_in = |point: &Point| {
+            let saved = saved_in(point, id)?;
+            let offsets = saved.index.first()?.start_offset..final_end(saved);
+            let compaction = saved.cut.as_ref()?.compaction;
+            let is_same = run.is_none_or(|run| run == compaction);
+            (is_same && offsets.contains(&offset)).then_some(offsets.end)
+        };
+        let point = self.point(owner, |point| end_in(point).is_some()).await?;
+        // A recovery may have assigned the offsets again.
+        if point.recovery != owner.recovery {
+            return Err(ArchiveError::NoOwnPoint);
+        }
+        Ok(end_in(&point))
+    }
+
+    /// The offsets that are lost together with the first one of the range: those of its extent, or of its page.
+    pub async fn lost_with(
+        &self,
+        owner: &Owner,
+        id: PartitionId,
+        offsets: Range<u64>,
+    ) -> Result<Range<u64>, ArchiveError> {
+        let point = self.covering(owner, id, &offsets).await?;
+        let Some(entry) = entries(&point, id, &offsets).first() else {
+            return Ok(offsets);
+        };
+        let extents = match self.expand(entry).await {
+            Err(error) if error.is_loss() => Vec::new(),
+            extents => extents?,
+        };
+        let lost = overlapping(&extents, &offsets).first().unwrap_or(entry);
+        Ok(lost.start_offset..lost.end_offset.min(offsets.end))
     }
 
     /// The start of the first extent in the range that may have a record with this timestamp or a later one.
@@ -234,21 +279,22 @@ impl Reader {
         id: PartitionId,
         offsets: &Range<u64>,
     ) -> Result<Arc<Point>, ArchiveError> {
-        let covers = |point: &Point| {
+        let covers = |point: &Point, end_of: fn(&SavedPartition) -> u64| {
             saved_in(point, id).is_some_and(|saved| {
-                saved
-                    .index
-                    .first()
-                    .is_some_and(|first| first.start_offset <= offsets.start)
-                    && final_end(saved) >= offsets.end
+                let first = saved.index.first();
+                first.is_some_and(|first| first.start_offset <= offsets.start)
+                    && end_of(saved) >= offsets.end
             })
         };
-        let point = Some(self.point(owner, covers).await?);
-        point
-            .filter(|point| covers(point))
-            .ok_or(ArchiveError::NotArchived {
-                offset: offsets.start,
-            })
+        let point = self.point(owner, |point| covers(point, final_end)).await?;
+        // This is the last point if it does not suffice. A recovery since then has aborted its open transactions.
+        let is_recovered = point.recovery < owner.recovery;
+        if covers(&point, if is_recovered { saved_end } else { final_end }) {
+            return Ok(point);
+        }
+        Err(ArchiveError::NotArchived {
+            offset: offsets.start,
+        })
     }
 
     async fn expand(&self, entry: &Extent) -> Result<Vec<Extent>, ArchiveError> {

@@ -28,7 +28,7 @@ use crate::blob::{METADATA, NewObject};
 use crate::index::saved_in;
 use crate::points::history::{self, Step, millis};
 use crate::points::{self, Head};
-use crate::{ArchiveError, ArchiveStore, Point, Source, add_damage, partition_of};
+use crate::{ArchiveError, ArchiveStore, Point, Protection, Source, add_damage, partition_of};
 
 /// Number of partitions that are read concurrently.
 const PARTITIONS_MAX: usize = 4;
@@ -84,6 +84,9 @@ pub struct Writer {
     forks: Vec<u64>,
     damage: Vec<Damage>,
     scrub: Option<ScrubPosition>,
+    protection: Option<Protection>,
+    /// Damage within these offsets becomes a gap.
+    given_up: Vec<(PartitionId, Range<u64>)>,
     /// The points before this one are deleted.
     first_number: u64,
 }
@@ -121,6 +124,8 @@ impl Writer {
             forks: last.map(|last| last.forks.clone()).unwrap_or_default(),
             damage: last.map(|last| last.damage.clone()).unwrap_or_default(),
             scrub: last.and_then(|last| last.scrub),
+            protection: None,
+            given_up: Vec::new(),
             first_number: 0,
             last: head.point.map(Arc::new),
         };
@@ -153,6 +158,16 @@ impl Writer {
             self.has_saved_metadata = false;
             self.patches.forget_base();
         }
+    }
+
+    /// Sets the records that an operator has given up.
+    pub fn give_up(&mut self, ranges: Vec<(PartitionId, Range<u64>)>) {
+        self.given_up = ranges;
+    }
+
+    /// Lets the following points tell standbys how the cluster is protected.
+    pub fn describe_protection(&mut self, protection: Protection) {
+        self.protection = Some(protection);
     }
 
     pub fn note_mended(&mut self, damage: &Damage) {
@@ -296,6 +311,7 @@ impl Writer {
             forks: self.forks.clone(),
             damage: self.damage.clone(),
             scrub: self.scrub,
+            protection: self.protection.clone(),
             ..point
         };
         let is_due = |anchor: &mut Anchor| anchor.is_due(&self.store, self.config.retention);
@@ -327,6 +343,22 @@ impl Writer {
     /// The offset from which the cluster can return records without this archive.
     fn copyable_from(&self, cut: &v1::PartitionCut) -> u64 {
         self.config.interval.map_or(0, |_| cut.local_start)
+    }
+
+    fn is_given_up(&self, damage: &Damage) -> bool {
+        self.given_up.iter().any(|(id, offsets)| {
+            partition_of(damage) == Some(*id)
+                && offsets.start <= damage.start_offset
+                && damage.end_offset <= offsets.end
+        })
+    }
+
+    fn given_up_damage(&self, id: PartitionId) -> Vec<Range<u64>> {
+        let damage = self.damage.iter();
+        let own =
+            damage.filter(|damage| partition_of(damage) == Some(id) && self.is_given_up(damage));
+        own.map(|damage| damage.start_offset..damage.end_offset)
+            .collect()
     }
 
     /// From the first to the last damaged record that the cluster can return.
@@ -361,7 +393,9 @@ impl Writer {
             self.trust.insert(id, Trust::Checked);
             let start = self.copyable_from(cut);
             let remaining = |damage| next_point::remaining_damage(damage, cut, start);
-            self.damage.extend(damage.cloned().filter_map(remaining));
+            let kept: Vec<_> = damage.filter(|damage| !self.is_given_up(damage)).collect();
+            self.damage
+                .extend(kept.into_iter().cloned().filter_map(remaining));
         }
     }
 
@@ -394,6 +428,7 @@ impl Writer {
                 topic,
                 cut,
                 damaged: self.repairable(id, cut),
+                given_up: self.given_up_damage(id),
             };
             writer
                 .copy(saved_in(last, id), trust)

@@ -11,6 +11,7 @@ use super::WriterConfig;
 use super::plan::{Change, Continuity, EXTENT_BYTES, Trust};
 use super::uploads::Uploads;
 use crate::blob::{Codec, Encoded, NewObject, RECORDS};
+use crate::index;
 use crate::index::{Index, stable_end};
 use crate::source::read_batches;
 use crate::{
@@ -37,6 +38,8 @@ pub(super) struct PartitionWriter<'a> {
     pub(super) cut: &'a v1::PartitionCut,
     /// The saved records that must be copied again.
     pub(super) damaged: Option<Range<u64>>,
+    /// The saved records that are damaged, and that an operator has given up.
+    pub(super) given_up: Vec<Range<u64>>,
 }
 
 /// What a round has for one partition.
@@ -96,7 +99,7 @@ impl PartitionWriter<'_> {
     }
 
     fn unchanged(&self, before: &SavedPartition, cause: &dyn std::fmt::Display) -> Copied {
-        let offset = end_of(before);
+        let offset = index::saved_end(before);
         Copied {
             id: self.id,
             saved: before.clone(),
@@ -135,7 +138,7 @@ impl PartitionWriter<'_> {
         {
             let collected = match self.collect(position..cut.end_offset).await {
                 // The progress is saved. The next round meets the failure at its start, and reports it.
-                Err(_) if position > end_of(before).max(saved_end) => break,
+                Err(_) if position > index::saved_end(before).max(saved_end) => break,
                 collected => collected?,
             };
             last_batch = collected.batches.last().map(mark_of).or(last_batch);
@@ -191,6 +194,9 @@ impl PartitionWriter<'_> {
         };
         index.truncate(valid_end).await?;
         index.trim(self.cut.log_start).await?;
+        for offsets in &self.given_up {
+            index.clear(offsets.clone()).await?;
+        }
         if trust == Trust::Lost {
             index.keep_packed();
         }
@@ -321,6 +327,7 @@ impl PartitionWriter<'_> {
             end_offset: offsets.end,
             applied: self.cut.applied,
             open_transactions: self.cut.open_transactions.clone(),
+            is_for_repair: false,
         };
         read_batches(self.round.source, request).await
     }
@@ -343,10 +350,6 @@ impl Collected {
             ..Extent::default()
         }
     }
-}
-
-fn end_of(saved: &SavedPartition) -> u64 {
-    saved.cut.as_ref().map_or(0, |cut| cut.end_offset)
 }
 
 fn mark_of(last: &ArchivedBatch) -> BatchMark {

@@ -84,6 +84,12 @@ impl Change<'_> {
         let end = ended
             .map(|(_, first)| *first)
             .fold(earlier.end_offset, u64::min);
+        // A lost partition that a recovery has taken from the archive has no other copy, even behind an open transaction.
+        let end = if self.is_continuous {
+            end.max(cut.local_start.min(earlier.end_offset))
+        } else {
+            end
+        };
         if is_same_log {
             end
         } else if self.is_continuous && cut.local_start > cut.log_start {

@@ -1,17 +1,23 @@
 //! The decisions of an operator about the archive.
 
+use flotilla_archive::reports;
 use flotilla_protocol::{ApiError, ErrorReason, v1};
 use flotilla_state::access::Resource;
+use flotilla_state::metadata::Topic;
 use flotilla_state::metadata::{ArchiveInfoCommand, ArchiveStanding, MetadataCommand};
 use flotilla_types::{ErrorCode, TopicName};
+use futures::future::try_join_all;
 
-use super::{ArchiveService, TIMEOUT, writer_unavailable};
+use super::{ArchiveService, TIMEOUT, unloaded_topics, writer_unavailable};
 use crate::api::backups::require_room;
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+
+/// Number of loads that are proposed at the same time.
+const PROPOSALS_MAX: usize = 64;
 
 impl Call for v1::ControlArchiveRequest {
     type Service = ArchiveService;
@@ -49,16 +55,17 @@ impl LocalCall for v1::ControlArchiveRequest {
             v1::ArchiveAction::Check => {
                 require_archive(node)?;
                 service.check_wanted.notify_one();
+                service.progress.lock().check_percent.get_or_insert(0);
+                service.verification_wanted.notify_one();
             }
             v1::ArchiveAction::Claim => claim(node).await?,
-            v1::ArchiveAction::Acknowledge => {
-                record(node, ArchiveInfoCommand::SetLoss(None)).await?
-            }
+            v1::ArchiveAction::Acknowledge => acknowledge(service).await?,
             v1::ArchiveAction::HandOver => hand_over(service).await?,
             v1::ArchiveAction::CancelHandover => {
                 record(node, ArchiveInfoCommand::CancelHandover).await?
             }
             v1::ArchiveAction::Load => load(service, &self.topic).await?,
+            v1::ArchiveAction::LoadAll => load_all(service).await?,
             v1::ArchiveAction::Unspecified => return Err(errors::invalid("the action is unknown")),
         }
         Ok(v1::ControlArchiveResponse {})
@@ -73,6 +80,30 @@ async fn claim(node: &Node) -> Result<(), ApiError> {
         None => ArchiveStanding::Writing,
     };
     record(node, ArchiveInfoCommand::SetStanding(standing)).await
+}
+
+async fn acknowledge(service: &ArchiveService) -> Result<(), ApiError> {
+    let node = &service.node;
+    record(node, ArchiveInfoCommand::SetLoss(None)).await?;
+    let Some(archive) = &node.archive else {
+        return Ok(());
+    };
+    let standbys = service.progress.lock().standbys.clone();
+    for gone in standbys.iter().filter(|standby| standby.is_gone) {
+        let deleted = reports::delete(&archive.store, gone.id).await;
+        deleted.map_err(|error| {
+            refusal(format!(
+                "the report of a standby cannot be deleted: {error}"
+            ))
+            .with_reason(ErrorReason::ArchiveUnavailable)
+        })?;
+        service
+            .progress
+            .lock()
+            .standbys
+            .retain(|standby| standby.id != gone.id);
+    }
+    Ok(())
 }
 
 async fn hand_over(service: &ArchiveService) -> Result<(), ApiError> {
@@ -129,21 +160,46 @@ async fn load(service: &ArchiveService, name: &str) -> Result<(), ApiError> {
             "topic {name} is tiered, so its records would leave the disks again: unset its local retention with `flotilla topic alter`"
         )));
     }
-    let partitions = service.progress.lock().partitions(topic.id);
-    let offloaded = partitions
-        .iter()
-        .filter(|partition| partition.local_start_offset > partition.start_offset);
-    let bytes: u64 = offloaded.map(|partition| partition.archived_bytes).sum();
-    if !state.archive_info().loads.contains(&topic.id.get()) {
-        let advice =
-            "enlarge the disks, or delete old records with `flotilla topic delete-records`";
-        require_room(
-            node,
-            bytes.saturating_mul(topic.replication_factor.into()),
-            advice,
-        )?;
+    let bytes = service.progress.lock().unloaded_bytes(topic.id);
+    let advice = "enlarge the disks, or delete old records with `flotilla topic delete-records`";
+    begin_loads(node, &[(topic, bytes.unwrap_or(0))], advice).await
+}
+
+async fn load_all(service: &ArchiveService) -> Result<(), ApiError> {
+    let node = &service.node;
+    require_archive(node)?;
+    let state = node.state();
+    let topics = {
+        let progress = service.progress.lock();
+        if progress.last.is_none() {
+            return Err(writer_unavailable());
+        }
+        unloaded_topics(&state, &progress)
+    };
+    let advice = "enlarge the disks, or load single topics with `flotilla archive load TOPIC`";
+    begin_loads(node, &topics, advice).await
+}
+
+/// Begins none unless all fit. Topics whose load has begun before have used a part of their room.
+async fn begin_loads(node: &Node, topics: &[(&Topic, u64)], advice: &str) -> Result<(), ApiError> {
+    let state = node.state();
+    let loads = &state.archive_info().loads;
+    let new = || {
+        topics
+            .iter()
+            .filter(|(topic, _)| !loads.contains(&topic.id.get()))
+    };
+    let replica_bytes =
+        new().map(|(topic, bytes)| bytes.saturating_mul(topic.replication_factor.into()));
+    require_room(node, replica_bytes.fold(0, u64::saturating_add), advice)?;
+    let ids: Vec<_> = new().map(|(topic, _)| topic.id.get()).collect();
+    for ids in ids.chunks(PROPOSALS_MAX) {
+        let proposals = ids
+            .iter()
+            .map(|id| record(node, ArchiveInfoCommand::AddLoad(*id)));
+        try_join_all(proposals).await?;
     }
-    record(node, ArchiveInfoCommand::AddLoad(topic.id.get())).await
+    Ok(())
 }
 
 fn require_archive(node: &Node) -> Result<(), ApiError> {

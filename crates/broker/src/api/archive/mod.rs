@@ -4,12 +4,13 @@ mod control;
 mod progress;
 mod promotion;
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_protocol::{ApiError, Rpc, WireMessage, v1};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::ArchiveInfo;
+use flotilla_state::metadata::{ArchiveInfo, MetadataState, Topic};
 use flotilla_types::{ErrorCode, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -24,12 +25,15 @@ use crate::core::origin::Origin;
 use crate::core::peers::call_peer;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
+const UNLOADED_TOPICS_MAX: usize = 100;
 
 pub(crate) struct ArchiveService {
     node: Arc<Node>,
     pub(crate) progress: Mutex<Progress>,
     /// Starts a check of the archive.
     pub(crate) check_wanted: Notify,
+    /// Starts a check that reads all records.
+    pub(crate) verification_wanted: Notify,
     pub(crate) promotion: watch::Sender<PromotionState>,
 }
 
@@ -39,8 +43,14 @@ impl ArchiveService {
             node,
             progress: Mutex::default(),
             check_wanted: Notify::new(),
+            verification_wanted: Notify::new(),
             promotion: watch::Sender::default(),
         }
+    }
+
+    /// On the leader of the metadata.
+    pub(crate) fn state(&self) -> v1::ArchiveState {
+        self.describe_here(None, &Origin::default()).state()
     }
 
     fn describe_here(
@@ -65,7 +75,28 @@ impl ArchiveService {
             // These name the topics of all teams.
             if node.may_everything(origin.caller()) {
                 response.problems.extend(progress.missing());
+                response
+                    .problems
+                    .extend_from_slice(&progress.standby_shortcomings);
+                response
+                    .warnings
+                    .extend_from_slice(&progress.standby_warnings);
                 response.takeover.clone_from(&progress.takeover);
+            }
+            if response.role() == v1::ArchiveRole::Primary {
+                response.standbys.clone_from(&progress.standbys);
+                let state = node.state();
+                let unloaded = unloaded_topics(&state, &progress).into_iter();
+                let visible = unloaded
+                    .filter(|(topic, _)| node.sees(origin, Resource::Topic(topic.name.as_str())));
+                let named =
+                    visible
+                        .take(UNLOADED_TOPICS_MAX)
+                        .map(|(topic, bytes)| v1::UnloadedTopic {
+                            topic: topic.name.to_string(),
+                            bytes,
+                        });
+                response.unloaded_topics = named.collect();
             }
         }
         if node.sees(origin, Resource::Cluster) {
@@ -167,6 +198,18 @@ impl LocalCall for v1::DescribeArchiveRequest {
         }
         Ok(service.describe_here(topic.as_ref(), &origin))
     }
+}
+
+/// The topics that are not tiered, but have records only in the archive, with their sizes. The largest is the first.
+fn unloaded_topics<'a>(state: &'a MetadataState, progress: &Progress) -> Vec<(&'a Topic, u64)> {
+    let untiered = state
+        .topics()
+        .filter(|topic| topic.local_retention().is_none());
+    let mut unloaded: Vec<_> = untiered
+        .filter_map(|topic| Some((topic, progress.unloaded_bytes(topic.id)?)))
+        .collect();
+    unloaded.sort_by_key(|(_, bytes)| Reverse(*bytes));
+    unloaded
 }
 
 fn writer_unavailable() -> ApiError {

@@ -15,6 +15,7 @@ use crate::core::config::ArchiveConfig;
 const RECENT_MARGIN: Duration = Duration::from_secs(5);
 const NAMED_MAX: usize = 12;
 const NODE_PROBLEMS_MAX: usize = 2;
+const SHORTCOMINGS: &str = "this standby lacks secrets or settings of its primary: `flotilla standby status` names them to administrators";
 
 #[derive(Default)]
 pub(crate) struct Progress {
@@ -28,10 +29,20 @@ pub(crate) struct Progress {
     /// Why the last check has failed, and the last step of the scrub.
     pub(crate) check_error: Option<String>,
     pub(crate) scrub_error: Option<String>,
+    /// How far a check of all records has come, and why the last one has failed.
+    pub(crate) check_percent: Option<u32>,
+    pub(crate) verification_error: Option<String>,
+    /// On a primary: the standbys that have reported.
+    pub(crate) standbys: Vec<v1::KnownStandby>,
+    /// Why their reports cannot be written or read.
+    pub(crate) report_error: Option<String>,
     /// The nodes that cannot read the archive, or have other settings.
     pub(crate) node_problems: Vec<String>,
     /// Set on a standby: what stands in the way of a promotion. `last` is then the last point that it has verified.
     pub(crate) standby_problems: Option<Vec<String>>,
+    /// What would stop working after a promotion, and what would only differ. Both can name topics and subscriptions.
+    pub(crate) standby_shortcomings: Vec<String>,
+    pub(crate) standby_warnings: Vec<String>,
     /// When a standby has last seen that the archive ends with a final point. That point does not age.
     pub(crate) final_point_seen_at: Option<Instant>,
     /// The step of a handover or a promotion, or why the last one has failed.
@@ -148,6 +159,8 @@ impl Progress {
             requests,
             errors,
             problems,
+            warnings: self.report_error.iter().cloned().collect(),
+            check_percent: self.check_percent,
             ..Default::default()
         }
     }
@@ -175,6 +188,8 @@ impl Progress {
             missing,
             self.check_error.clone(),
             self.scrub_error.clone(),
+            self.verification_error.clone(),
+            (!self.standby_shortcomings.is_empty()).then(|| SHORTCOMINGS.to_owned()),
         ];
         let of_nodes = self.node_problems.iter().take(NODE_PROBLEMS_MAX).cloned();
         let of_standby = self.standby_problems.iter().flatten().cloned();
@@ -202,6 +217,22 @@ impl Progress {
         });
         let parts = damaged.chain(self.missing.iter().flatten().cloned());
         parts.take(NAMED_MAX).map(|part| format!("it lacks {part}"))
+    }
+
+    /// The size of a topic with records that are only in the archive. `None` if the disks have all of them.
+    pub(super) fn unloaded_bytes(&self, topic: TopicId) -> Option<u64> {
+        let partitions = self
+            .last
+            .as_ref()?
+            .topics
+            .get(&topic.get())?
+            .partitions
+            .iter();
+        let offloaded = partitions.filter(|saved| {
+            let cut = saved.cut.as_ref();
+            cut.is_some_and(|cut| cut.local_start > cut.log_start)
+        });
+        offloaded.map(saved_bytes).reduce(u64::saturating_add)
     }
 
     pub(super) fn partitions(&self, topic: TopicId) -> Vec<v1::ArchivedPartition> {

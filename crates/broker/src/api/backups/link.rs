@@ -23,6 +23,7 @@ use crate::core::coordinators::coordinators_here;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::core::peers::call_peer;
+use crate::core::takeover::protection_of;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,10 +37,12 @@ const SPARE_DISK_BYTES: u64 = 2 << 30;
 /// The responses of this node and of all others that respond in time.
 pub(super) async fn ask_all<C>(service: &BackupService, call: C) -> BTreeMap<NodeId, C::Response>
 where
-    C: LocalCall<Service = BackupService, Response: WireMessage> + WireMessage + Copy + Sync,
+    C: LocalCall<Service = BackupService, Response: WireMessage> + WireMessage + Clone + Sync,
 {
     let node = &service.node;
+    let call = &call;
     let ask = |peer| async move {
+        let call = call.clone();
         if peer == node.id {
             return call.handle(service, Origin::default()).await;
         }
@@ -109,8 +112,13 @@ impl LocalCall for ProbeArchiveRequest {
             response.problem = read_any_point(node, archive).await.err();
         } else {
             let valid_for = PROOF_INTERVALS * config.interval;
-            response.problem = prove(archive, self, valid_for).await;
+            response.problem = prove(archive, &self, valid_for).await;
             response.damage = archive.take_damage();
+        }
+        if self.metadata.is_some() {
+            *archive.followed_metadata.lock() = self.metadata;
+            response.protection = Some(protection_of(&node.config));
+            response.takeover_problems = node.takeover.conditions().await;
         }
         Ok(response)
     }
@@ -129,7 +137,7 @@ impl LocalCall for SavePointRequest {
 /// Reads the point that the writer has named, unless this node has just read one. Returns the problem.
 async fn prove(
     archive: &NodeArchive,
-    request: ProbeArchiveRequest,
+    request: &ProbeArchiveRequest,
     valid_for: Duration,
 ) -> Option<String> {
     let last = archive.proof.lock().clone();

@@ -291,7 +291,7 @@ fn plan(
         let factor = old.filter(|old| !old.is_internal).map(|old| {
             request
                 .replication_factor
-                .unwrap_or_else(|| old.replication_factor.min(nodes))
+                .unwrap_or_else(|| saved.archive_info().wanted_factor(old).min(nodes))
         });
         RestoredTopic {
             id: topic.id,

@@ -6,8 +6,11 @@ use flotilla_archive::{ArchiveError, Source};
 use flotilla_batch::RecordBatch;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Partition;
+use flotilla_raft::ReadError;
+use flotilla_types::LogIndex;
 use flotilla_types::{ErrorCode, Offset, PartitionIndex, TopicId};
 use futures::future::BoxFuture;
+use tokio::time::timeout;
 use tokio::time::{Instant, timeout};
 use tonic::Response;
 
@@ -20,6 +23,7 @@ use crate::core::peers::call_peer;
 use crate::core::router::{Forwarding, LeaderLocation};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
+const APPLY_WAIT_MAX: Duration = Duration::from_secs(1);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl LocalCall for v1::ReadStoredRequest {
@@ -71,6 +75,13 @@ async fn read(
     if located.topic.get() != request.topic_id {
         return Err(deleted());
     }
+    if request.is_for_repair
+        && let Some(partition) = node.raft.partition(located.group)
+    {
+        // A follower learns of a commit a moment after the leader.
+        let applying = partition.wait_applied(LogIndex::new(request.applied));
+        let _ = timeout(APPLY_WAIT_MAX, applying).await;
+    }
     // Only then does it know all aborts of the cut.
     let has_cut = |partition: &Partition| {
         !partition.lacks_records()
@@ -78,6 +89,9 @@ async fn read(
     };
     if let Some(partition) = node.raft.partition(located.group).filter(has_cut) {
         return read_here(&partition, &request).await;
+    }
+    if request.is_for_repair {
+        return Err(errors::replica_moved());
     }
     match node
         .route_to_leader(
@@ -106,10 +120,22 @@ async fn read_here(
     partition: &Partition,
     request: &v1::ReadStoredRequest,
 ) -> Result<v1::ReadStoredResponse, ApiError> {
-    let read = partition
-        .read_committed_batches(Offset::new(request.offset)..Offset::new(request.end_offset))
-        .await;
-    let read = read.map_err(errors::from_read)?;
+    let offsets = Offset::new(request.offset)..Offset::new(request.end_offset);
+    let read = if request.is_for_repair {
+        partition.read_own_batches(offsets).await
+    } else {
+        partition.read_committed_batches(offsets).await
+    };
+    let read = match read {
+        Err(ReadError::Unreadable(damaged)) if request.is_for_repair => {
+            return Ok(v1::ReadStoredResponse {
+                is_damaged: true,
+                next_offset: damaged.offsets.end.get(),
+                ..Default::default()
+            });
+        }
+        read => read.map_err(errors::from_read)?,
+    };
     let was_open = |batch: &RecordBatch| {
         let producer = batch.producer().filter(|_| batch.is_transactional());
         let first = producer.and_then(|producer| request.open_transactions.get(&producer.id.get()));
@@ -127,5 +153,6 @@ async fn read_here(
         cleaned_to: partition
             .compacted()
             .map_or(0, |done| done.run.clean_to.get()),
+        is_damaged: false,
     })
 }

@@ -37,7 +37,7 @@ fn topic_warnings(saved: &MetadataState, plan: &RestorePlan, taken_at_ms: i64) -
         else {
             continue;
         };
-        if topic.replication_factor < old.replication_factor {
+        if topic.replication_factor < saved.archive_info().wanted_factor(old) {
             smaller.push(topic.name.clone());
         }
         if !plan.keeps_expired

@@ -27,13 +27,17 @@ pub(super) async fn describe(
     } else {
         node.raft.connected_peers().into_iter().collect()
     };
-    let others = join_all(peers.into_iter().map(|peer| ask(node, peer, request))).await;
-    let own = reporter.map(|report| report(request.with_metrics));
-    let own = own.map(|own| v1::NodeReport {
-        node_id: node.id.get(),
-        clock_ms: node.own_time().as_millis(),
-        ..own
-    });
+    let others = join_all(peers.into_iter().map(|peer| ask(node, peer, request)));
+    let own = async {
+        let reporter = reporter?;
+        let takeover = node.takeover.conditions().await;
+        let mut own = reporter(request.with_metrics);
+        own.node_id = node.id.get();
+        own.clock_ms = node.own_time().as_millis();
+        own.conditions.extend(takeover);
+        Some(own)
+    };
+    let (others, own) = tokio::join!(others, own);
     let mut reports: Vec<_> = others.into_iter().flatten().chain(own).collect();
     reports.sort_by_key(|report| report.node_id);
     reports

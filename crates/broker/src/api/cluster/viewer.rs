@@ -12,6 +12,7 @@ use flotilla_types::internal_names::HIDDEN_TOPIC;
 
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::takeover::CANNOT_TAKE_OVER;
 
 /// The caller of a description.
 #[derive(Clone, Copy)]
@@ -119,8 +120,15 @@ impl Viewer<'_> {
     /// Only administrators get the conditions in full.
     pub(super) fn conditions(self, conditions: &mut Vec<v1::NodeCondition>) {
         if !self.node.may_everything(self.origin.caller()) {
-            conditions.retain(|condition| {
-                subject_of(condition).is_none_or(|resource| self.node.sees(self.origin, resource))
+            conditions.retain_mut(|condition| {
+                let resource = subject_of(condition);
+                if resource.is_none_or(|resource| self.node.sees(self.origin, resource)) {
+                    return true;
+                }
+                // Otherwise `can-stop` would agree.
+                "hidden work".clone_into(&mut condition.subject);
+                DETAILS.clone_into(&mut condition.message);
+                condition.kind == CANNOT_TAKE_OVER
             });
             conditions.iter_mut().for_each(hide_holder);
         }
@@ -140,6 +148,8 @@ impl Viewer<'_> {
     }
 }
 
+const DETAILS: &str = "administrators and the log of the node get the details";
+
 /// The subscription or connector that a condition is about.
 fn subject_of(condition: &v1::NodeCondition) -> Option<Resource<'_>> {
     match condition.subject.split_once(' ')? {
@@ -151,15 +161,17 @@ fn subject_of(condition: &v1::NodeCondition) -> Option<Resource<'_>> {
 
 /// Replaces a message that can name the topic, subject, connector or principal that uses most of a limit.
 fn hide_holder(condition: &mut v1::NodeCondition) {
-    let extent = match condition.kind.as_str() {
-        "near-limit" | "deduplication-nearly-full" => "nearly reached",
-        "deduplication-full" => "reached",
+    let subject = &condition.subject;
+    let problem = match condition.kind.as_str() {
+        "near-limit" | "deduplication-nearly-full" => {
+            format!("the limit of {subject} is nearly reached")
+        }
+        "deduplication-full" => format!("the limit of {subject} is reached"),
+        "replica-damaged" => format!("the replica of {subject} is damaged"),
+        "records-unreadable" => format!("records of {subject} cannot be read"),
         _ => return,
     };
-    condition.message = format!(
-        "the limit of {} is {extent}; administrators and the log of the node get the details",
-        condition.subject
-    );
+    condition.message = format!("{problem}; {DETAILS}");
 }
 
 /// The resources in the labels of one line of Prometheus's text format. Their names have neither commas nor quotes. Other values

@@ -22,7 +22,7 @@ pub(super) fn warning_messages(warnings: Vec<PropertyMessage>) -> Vec<v1::Proper
 }
 
 /// Secrets are hidden unless `sealed`, which returns them as they are stored.
-pub(super) fn connector(
+pub(crate) fn connector(
     node: &Node,
     state: &MetadataState,
     id: &WorkId,

@@ -29,6 +29,7 @@ use flotilla_types::WorkName;
 pub(crate) use config::{Activity, Config, check, check_change, check_level};
 pub(crate) use creation::{NewConnector, creation};
 pub(crate) use deletion::{drop_slot, keeping};
+pub(crate) use messages::connector as describe;
 pub(crate) use secrets::seal;
 pub(crate) use service::ConnectorService;
 

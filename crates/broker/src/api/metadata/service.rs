@@ -227,7 +227,7 @@ fn find_topic(
     let name = TopicName::parse(text)?;
     node.allow(origin, AccessAction::Describe, Resource::Topic(text))?;
     let topic = state.topic_named(&name).cloned();
-    topic.ok_or_else(|| errors::unknown_topic(&name))
+    topic.ok_or_else(|| node.explain_unknown(errors::unknown_topic(&name)))
 }
 
 /// Returns the known leaders of the partitions of these topics.

@@ -68,7 +68,7 @@ pub(crate) fn read_work(work: &Work) -> Result<(Source, SubscriptionSettings), A
 }
 
 /// Secrets are hidden unless `sealed`, which returns them as they are stored.
-pub(super) fn subscription(
+pub(crate) fn subscription(
     node: &Node,
     state: &MetadataState,
     id: &WorkId,

@@ -27,7 +27,7 @@ use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::{ErrorCode, WorkName};
 
 pub(crate) use create::{create_subscription, delete_subscription, start_offsets};
-pub(crate) use messages::{Source, read_work, write_request, write_work};
+pub(crate) use messages::{Source, read_work, subscription as describe, write_request, write_work};
 pub(crate) use rewind::check_rewind;
 pub(crate) use secrets::{hide, seal};
 pub(crate) use service::SubscriptionService;

@@ -6,6 +6,7 @@
 mod delete_records;
 mod find_record;
 mod first_leaders;
+mod give_up;
 mod order_warnings;
 mod service;
 mod tiering;

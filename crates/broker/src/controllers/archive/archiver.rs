@@ -12,7 +12,7 @@ use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{checking, handover, standby, writing};
+use super::{checking, handover, reports, standby, writing};
 use crate::api::Api;
 use crate::api::archive::{Progress, PromotionState};
 use crate::core::archive::NodeArchive;
@@ -103,6 +103,7 @@ pub(super) async fn run(api: &Api) {
             tokio::join!(
                 writing::run(&archiver).boxed(),
                 checking::run(&archiver).boxed(),
+                reports::read_regularly(&archiver).boxed(),
                 handover::run(&archiver).boxed()
             );
         };

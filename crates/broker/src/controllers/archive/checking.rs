@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flotilla_archive::{
     ArchiveError, Point, confirm, find_absent, find_lost_base, is_mended, points, saved_bytes,
-    saved_partitions, scrub_next, sweep,
+    saved_partitions, scrub_next, sweep, verify_all,
 };
 use flotilla_protocol::internal::v1::{ProbeArchiveRequest, ProbeArchiveResponse};
 use flotilla_state::metadata::MetadataState;
@@ -20,6 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay after a failed check. It doubles up to the usual interval.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// For how long a check of all records repeats a request while the store is unavailable.
+const VERIFICATION_PATIENCE: Duration = Duration::from_secs(60);
 /// How often known damage is read again, and how much of it.
 const MENDING_INTERVAL: Duration = Duration::from_secs(30);
 const MENDED_MAX: usize = 64;
@@ -34,6 +36,7 @@ const SCRUB_REQUEST_BYTES: u64 = 16 << 10;
 pub(super) async fn run(archiver: &Archiver<'_>) {
     tokio::join!(
         check_regularly(archiver),
+        verify_on_request(archiver),
         scrub(archiver),
         probe_regularly(archiver),
         watch_damage(archiver)
@@ -44,7 +47,7 @@ fn check_interval(archiver: &Archiver<'_>) -> Duration {
     (archiver.config.retention / 4).max(archiver.config.interval)
 }
 
-async fn confirmed_point(archiver: &Archiver<'_>) -> Arc<Point> {
+pub(super) async fn confirmed_point(archiver: &Archiver<'_>) -> Arc<Point> {
     loop {
         if let Some(point) = archiver.confirmed_point() {
             return point;
@@ -104,6 +107,42 @@ async fn check(archiver: &Archiver<'_>) -> Result<(), ArchiveError> {
     Ok(())
 }
 
+/// Reads all records at full speed.
+async fn verify_on_request(archiver: &Archiver<'_>) {
+    let service = &archiver.api.archive;
+    loop {
+        service.verification_wanted.notified().await;
+        let show =
+            |percent: u64| service.progress.lock().check_percent = Some(percent.min(100) as u32);
+        show(0);
+        let last = confirmed_point(archiver).await;
+        let verified = verify(archiver, &last, &show).await;
+        let mut progress = service.progress.lock();
+        progress.check_percent = None;
+        progress.verification_error = verified.err().map(|error| {
+            format!(
+                "the check has not read all records, so run `flotilla archive check` again: {error}"
+            )
+        });
+    }
+}
+
+async fn verify(
+    archiver: &Archiver<'_>,
+    point: &Point,
+    on_progress: &(dyn Fn(u64) + Sync),
+) -> Result<(), ArchiveError> {
+    let store = &archiver.config.store.with_patience(VERIFICATION_PATIENCE);
+    for damage in verify_all(store, point, on_progress).await? {
+        // The sweep may have deleted an object that the last point no longer needs.
+        let last = confirmed_point(archiver).await;
+        if let Some(damage) = confirm(store, &last, damage).await? {
+            archiver.report_damage(&last, damage);
+        }
+    }
+    Ok(())
+}
+
 /// The time of the first recent recovery from a lost majority.
 fn recent_loss(state: &MetadataState, now: Timestamp) -> Option<Timestamp> {
     let recoveries = state.recoveries().iter();
@@ -158,6 +197,7 @@ async fn probe_regularly(archiver: &Archiver<'_>) {
         let request = ProbeArchiveRequest {
             point_number: last.number,
             point_id: last.id,
+            metadata: None,
         };
         let responses = probe_nodes(&archiver.api.backups, request).await;
         let problems = node_problems(&responses, archiver.config.retention);

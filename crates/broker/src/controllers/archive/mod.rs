@@ -3,6 +3,7 @@
 mod admission;
 mod archiver;
 mod checking;
+mod differences;
 mod expiry;
 mod handover;
 mod offloading;
@@ -10,6 +11,7 @@ mod opening;
 mod promotion;
 mod reopening;
 mod reporting;
+mod reports;
 mod standby;
 mod tiering;
 mod writing;

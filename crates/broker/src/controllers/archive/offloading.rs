@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use crate::api::Api;
 use crate::api::backups::probe_nodes;
+use crate::controllers::damage;
 use crate::controllers::retention::{STEP_TIMEOUT, led_partitions};
 use crate::core::archive::{NodeArchive, owner_of};
 use crate::core::node::Node;
@@ -106,10 +107,16 @@ async fn offload_tiered(
             .is_some_and(|probe| probe.is_short_of_space)
     };
     for tiered in &mut tiered {
-        if state
-            .partition(tiered.id)
-            .is_some_and(|placed| placed.hosts().any(is_short))
-        {
+        let placed = state.partition(tiered.id);
+        let damaged = damage::unrepaired_entry(state, tiered.id, &tiered.partition);
+        if let Some(entry) = damaged {
+            let closing = tiered.partition.close_interval_with(entry, node.now());
+            match timeout(STEP_TIMEOUT, closing).await {
+                Ok(Ok(())) => {}
+                failed => note_unproposed(&tiered.partition, &failed),
+            }
+        }
+        if damaged.is_some() || placed.is_some_and(|placed| placed.hosts().any(is_short)) {
             tiered.local = LocalRetention::new(tiered.local.ms, Some(0));
         }
     }

@@ -50,6 +50,9 @@ pub(super) async fn run(api: &Api) {
             restoring.then(|| "a restore is running, or was interrupted".to_owned()),
         );
         let retired = standing::retirement(&node.state());
+        if let Some(archive) = node.archive.as_ref().filter(|_| retired.is_some()) {
+            archive.successor.note_retirement();
+        }
         set_condition(node, RETIRED_CONDITION, retired.map(str::to_owned));
         set_condition(node, "standby-in-use", misplaced_standby(node));
         if node.config.archive.is_some() {
@@ -101,6 +104,14 @@ async fn report(api: &Api, is_leader: bool) -> Option<i64> {
             .filter(|_| status.state() == ArchiveState::Incomplete)
             .cloned(),
     );
+    let gone = status
+        .standbys
+        .iter()
+        .filter(|standby| is_leader && standby.is_gone);
+    let silence = gone.map(|standby| standby.silent_ms / 1_000).max();
+    let message =
+        silence.map(|seconds| format!("a standby has not reported to the archive for {seconds} s"));
+    set_condition(&api.node, "standby-gone", message);
     // Only the writer has a last point here.
     let damage = api.archive.progress.lock().damage();
     let conditions = api.node.raft.conditions();

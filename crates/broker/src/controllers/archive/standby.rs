@@ -7,15 +7,14 @@ use flotilla_archive::{
     ArchiveError, Damage, Point, confirm, find_absent, is_mended, points, test_rights,
     verify_additions,
 };
-use flotilla_protocol::internal::v1::ProbeArchiveRequest;
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::archiver::Archiver;
-use super::checking::node_problems;
-use super::promotion::{metadata_problems, promote, settle};
+use super::differences::{Differences, Primary};
+use super::promotion::{compare_nodes, examine_metadata, promote, settle};
+use super::reports;
 use crate::api::archive::{Progress, PromotionState};
-use crate::api::backups::probe_nodes;
 
 /// This much damage is remembered, and read again until it is mended.
 const DAMAGE_MAX: usize = 16;
@@ -44,6 +43,7 @@ struct Verified {
     number: u64,
     damage: Vec<Damage>,
     metadata_problems: Vec<String>,
+    primary: Primary,
     /// The versions of the metadata of the primary and of the standby to which those problems apply.
     compared_versions: Option<(u64, u64)>,
     listed_at: Option<Instant>,
@@ -66,6 +66,7 @@ pub(super) async fn run(archiver: &Archiver<'_>) {
     tokio::select! {
         () = ended => {}
         () = follow(archiver).boxed() => {}
+        () = reports::write_regularly(archiver).boxed() => {}
         () = serve_promotions(archiver).boxed() => {}
     }
     *service.progress.lock() = Progress {
@@ -109,9 +110,9 @@ async fn follow(archiver: &Archiver<'_>) {
     loop {
         let begun_at = Instant::now();
         let followed = verified.advance(archiver).await;
-        let nodes = match &verified.point {
-            Some(point) => probe(archiver, point).await,
-            None => Vec::new(),
+        let (nodes, differences) = match &verified.point {
+            Some(point) => compare_nodes(archiver, point, &verified.primary).await,
+            None => (Vec::new(), Differences::default()),
         };
         {
             let mut progress = archiver.api.archive.progress.lock();
@@ -123,22 +124,15 @@ async fn follow(archiver: &Archiver<'_>) {
             progress.error = followed.err().map(|error| error.to_string());
             progress.last.clone_from(&verified.point);
             progress.missing = verified.point.as_ref().map(|point| point.missing.clone());
-            progress.standby_problems = Some(verified.problems(archiver.api.node.state().origin()));
+            let mut problems = differences.exposures;
+            problems.extend(verified.problems(archiver.api.node.state().origin()));
+            progress.standby_problems = Some(problems);
+            progress.standby_shortcomings = differences.problems;
+            progress.standby_warnings = differences.warnings;
             progress.node_problems = nodes;
         }
         sleep_until(begun_at + archiver.config.interval / 2).await;
     }
-}
-
-async fn probe(archiver: &Archiver<'_>, point: &Point) -> Vec<String> {
-    let request = ProbeArchiveRequest {
-        point_number: point.number,
-        point_id: point.id,
-    };
-    node_problems(
-        &probe_nodes(&archiver.api.backups, request).await,
-        archiver.config.retention,
-    )
 }
 
 impl Verified {
@@ -181,7 +175,7 @@ impl Verified {
         archiver.followed_damage.lock().clone_from(&self.damage);
         let compared = Some((point.metadata_version, archiver.api.node.state().version()));
         if self.compared_versions != compared {
-            self.metadata_problems = metadata_problems(archiver, &point).await?;
+            (self.metadata_problems, self.primary) = examine_metadata(archiver, &point).await?;
             self.compared_versions = compared;
         }
         self.number = head.number;

@@ -1,6 +1,7 @@
 //! On the leader of the metadata: writes recovery points.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,8 @@ use flotilla_archive::{ArchiveError, Point, Round, Writer, partitions_of, points
 use flotilla_protocol::internal::v1::SavePointResponse;
 use flotilla_protocol::v1;
 use flotilla_state::metadata::{ArchiveInfoCommand, ArchiveStanding, Graft, WriterStart};
+use flotilla_state::metadata::{FormatLevel, MetadataState, Repairs};
+use flotilla_types::PartitionId;
 use flotilla_types::TopicId;
 use tokio::time::{Instant, timeout_at};
 
@@ -15,10 +18,13 @@ use super::archiver::{Archiver, Findings, RoundError};
 use super::opening::{open, register, require_writing};
 use crate::api::backups::take_cut;
 use crate::core::call::ApiService;
+use crate::core::takeover::protection_of;
 
 /// Without a complete cut for this long, incomplete recovery points are better than none. Elections take less time.
 const COMPLETENESS_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// From this format level on, a point says how its cluster is protected.
+const PROTECTION_LEVEL: FormatLevel = FormatLevel::new(4);
 
 pub(super) async fn run(archiver: &Archiver<'_>) {
     let interval = archiver.config.interval;
@@ -157,9 +163,22 @@ async fn write(
     if let Some(id) = archiver.api.node.state().last_restore_id() {
         writer.note_restore(id);
     }
+    let node = &archiver.api.node;
+    if node.state().format_level() >= PROTECTION_LEVEL {
+        writer.describe_protection(protection_of(&node.config));
+    }
+    writer.give_up(given_up(&node.state()));
     graft(archiver, writer, cut).await?;
     let source = &*archiver.api.backups;
     Ok(writer.write(cut, source, accepts_incomplete).await?)
+}
+
+fn given_up(state: &MetadataState) -> Vec<(PartitionId, Range<u64>)> {
+    let repairs = state.archive_info().repairs.iter();
+    let records = repairs.flat_map(Repairs::given_up);
+    records
+        .map(|records| (records.id(), records.start..records.end))
+        .collect()
 }
 
 /// Gives the topics whose restore has ended their records.

@@ -3,6 +3,7 @@
 mod deletions;
 mod last_stop;
 mod requests;
+mod successor;
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -13,7 +14,8 @@ use flotilla_archive::points::Owner;
 use flotilla_archive::{ArchiveError, ArchiveStore, ArchivedBatch, Damage, Reader};
 use flotilla_net::Conditions;
 use flotilla_net::memory::budget;
-use flotilla_raft::{Archive, CommittedBatches};
+use flotilla_protocol::internal::v1::Blob;
+use flotilla_raft::{Archive, CommittedBatches, CopyError, DamagedRecords};
 use flotilla_state::metadata::{ArchiveStanding, FormatLevel, MetadataState};
 use flotilla_state::partition::RewrittenBatch;
 use flotilla_types::{Offset, PartitionId, RaftGroupId, Timestamp};
@@ -26,7 +28,9 @@ pub(crate) use self::deletions::CONFIRMATION_PERIOD;
 use self::deletions::Deletions;
 pub(crate) use self::last_stop::LastStop;
 use self::requests::PointRequests;
+use self::successor::Successor;
 use crate::core::config::ArchiveConfig;
+use crate::core::lost::{FoundCopy, given_up_gap, lost_records};
 use crate::core::parts::BrokerParts;
 use crate::limits::ARCHIVE_MEMORY_BYTES_MAX;
 
@@ -46,6 +50,9 @@ pub(crate) struct NodeArchive {
     pub(crate) requests: PointRequests,
     pub(crate) deletions: Mutex<Deletions>,
     pub(crate) last_stop: LastStop,
+    pub(crate) successor: Successor,
+    /// On a standby: the metadata of the primary that its leader has last named.
+    pub(crate) followed_metadata: Mutex<Option<Blob>>,
     /// When this node has last tried to read a point that the writer named, and why it has failed.
     pub(crate) proof: Mutex<Option<(Instant, Option<String>)>>,
     damage: Mutex<Vec<Damage>>,
@@ -82,6 +89,8 @@ impl NodeArchive {
             requests: PointRequests::new(),
             deletions: Mutex::default(),
             last_stop: LastStop::default(),
+            successor: Successor::default(),
+            followed_metadata: Mutex::default(),
             proof: Mutex::default(),
             damage: Mutex::default(),
             reader: Reader::new(config.store.clone(), memory_bytes()),
@@ -105,41 +114,74 @@ impl NodeArchive {
         std::mem::take(&mut self.damage.lock())
     }
 
-    /// Calls `read` with the cluster and the partition, and reports its failure at `offset`.
-    async fn report<T, F>(
+    /// Reads the archived copy of records that are damaged on this disk.
+    pub(crate) async fn read_copy(
         &self,
-        group: RaftGroupId,
-        offset: Offset,
-        read: impl FnOnce(Owner, PartitionId) -> F,
-    ) -> Result<T, String>
-    where
-        F: Future<Output = Result<T, ArchiveError>>,
-    {
-        let state = self.metadata.borrow().clone();
-        let id = state
-            .partition_of_group(group)
-            .ok_or("the topic was deleted")?;
-        let error = match timeout(READ_TIMEOUT, read(owner_of(&state), id)).await {
-            Ok(Ok(read)) => return Ok(read),
-            Ok(Err(error)) => error,
-            Err(_) => ArchiveError::Unavailable("it does not respond".to_owned()),
+        state: &MetadataState,
+        id: PartitionId,
+        damaged: &DamagedRecords,
+        bytes_max: usize,
+    ) -> Result<FoundCopy, ArchiveError> {
+        let owner = owner_of(state);
+        let mut offsets = numbers(&damaged.offsets);
+        let end = self.reader.copy_end(&owner, id, offsets.start, damaged.run);
+        let Some(end) = in_time(end).await? else {
+            return Ok(FoundCopy::Lacking(damaged.offsets.end));
         };
+        offsets.end = offsets.end.min(end);
+        match in_time(self.reader.read(&owner, id, offsets.clone(), bytes_max)).await {
+            Ok(read) => Ok(FoundCopy::Intact(committed(read))),
+            Err(error) if error.is_loss() => {
+                self.note_failed_read(id, offsets.start, &error);
+                let lost = in_time(self.reader.lost_with(&owner, id, offsets)).await?;
+                Ok(FoundCopy::Lacking(Offset::new(lost.end)))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn note_failed_read(&self, id: PartitionId, offset: u64, error: &ArchiveError) {
         if let Some(key) = error.lost_key() {
             self.note_damage(Damage {
                 key: key.to_owned(),
                 topic_id: id.topic.get(),
                 partition: id.index.get(),
-                start_offset: offset.get(),
-                end_offset: offset.get(),
+                start_offset: offset,
+                end_offset: offset,
                 problem: error.to_string(),
             });
         }
+    }
+
+    /// Reports a failed read of records that are only in the archive, and finds out which of them are lost.
+    async fn report(
+        &self,
+        state: &MetadataState,
+        id: PartitionId,
+        offsets: Range<u64>,
+        error: &ArchiveError,
+    ) -> CopyError {
+        self.note_failed_read(id, offsets.start, error);
         let message = format!(
             "in the last 2 minutes, records that are only in the archive could not be read: {error}"
         );
         self.conditions
             .raise_for("archive-unreadable", "", message, REPORTED_FOR);
-        Err(error.to_string())
+        if error.is_loss()
+            && let Ok(lost) = in_time(self.reader.lost_with(&owner_of(state), id, offsets)).await
+        {
+            let lost = Offset::new(lost.start)..Offset::new(lost.end);
+            return lost_records(state, id, lost, &error.to_string());
+        }
+        CopyError::unavailable(error.to_string())
+    }
+
+    fn locate(&self, group: RaftGroupId) -> Result<(Arc<MetadataState>, PartitionId), CopyError> {
+        let state = self.metadata.borrow().clone();
+        match state.partition_of_group(group) {
+            Some(id) => Ok((state, id)),
+            None => Err(CopyError::unavailable("the topic was deleted")),
+        }
     }
 }
 
@@ -149,21 +191,17 @@ impl Archive for NodeArchive {
         group: RaftGroupId,
         offsets: Range<Offset>,
         bytes_max: usize,
-    ) -> BoxFuture<'_, Result<CommittedBatches, String>> {
+    ) -> BoxFuture<'_, Result<CommittedBatches, CopyError>> {
         Box::pin(async move {
-            let range = numbers(&offsets);
-            let read =
-                |owner, id| async move { self.reader.read(&owner, id, range, bytes_max).await };
-            let (batches, next) = self.report(group, offsets.start, read).await?;
-            let stored = |ArchivedBatch { appended_at, batch }| RewrittenBatch {
-                appended_at,
-                settled_at: None,
-                batch,
-            };
-            Ok(CommittedBatches {
-                batches: batches.into_iter().map(stored).collect(),
-                next_offset: Offset::new(next),
-            })
+            let (state, id) = self.locate(group)?;
+            if let Some(gap) = given_up_gap(&state, id, &offsets) {
+                return Ok(gap);
+            }
+            let owner = owner_of(&state);
+            match in_time(self.reader.read(&owner, id, numbers(&offsets), bytes_max)).await {
+                Ok(read) => Ok(committed(read)),
+                Err(error) => Err(self.report(&state, id, numbers(&offsets), &error).await),
+            }
         })
     }
 
@@ -172,18 +210,41 @@ impl Archive for NodeArchive {
         group: RaftGroupId,
         offsets: Range<Offset>,
         timestamp: Timestamp,
-    ) -> BoxFuture<'_, Result<Offset, String>> {
+    ) -> BoxFuture<'_, Result<Offset, CopyError>> {
         Box::pin(async move {
-            let range = numbers(&offsets);
-            let seek = |owner, id| async move {
-                self.reader
-                    .seek(&owner, id, range, timestamp.as_millis())
-                    .await
-            };
-            self.report(group, offsets.start, seek)
-                .await
-                .map(Offset::new)
+            let (state, id) = self.locate(group)?;
+            let owner = owner_of(&state);
+            let found = self
+                .reader
+                .seek(&owner, id, numbers(&offsets), timestamp.as_millis());
+            match in_time(found).await {
+                Ok(offset) => Ok(Offset::new(offset)),
+                Err(error) => {
+                    // The lost page need not be the first one.
+                    self.report(&state, id, numbers(&offsets), &error).await;
+                    Err(CopyError::unavailable(error.to_string()))
+                }
+            }
         })
+    }
+}
+
+async fn in_time<T>(
+    read: impl Future<Output = Result<T, ArchiveError>>,
+) -> Result<T, ArchiveError> {
+    let late = |_| ArchiveError::Unavailable("it does not respond".to_owned());
+    timeout(READ_TIMEOUT, read).await.map_err(late)?
+}
+
+fn committed((batches, next): (Vec<ArchivedBatch>, u64)) -> CommittedBatches {
+    let stored = |ArchivedBatch { appended_at, batch }| RewrittenBatch {
+        appended_at,
+        settled_at: None,
+        batch,
+    };
+    CommittedBatches {
+        batches: batches.into_iter().map(stored).collect(),
+        next_offset: Offset::new(next),
     }
 }
 

@@ -1,7 +1,7 @@
-//! `/livez`, `/readyz` and `/health`.
+//! `/livez`, `/readyz`, `/primary` and `/health`.
 //!
-//! `/livez` shows that the process responds. `/readyz` shows whether the node can serve requests. `/health` lists all
-//! checks, for people and monitoring. Only an unhealthy node returns 503.
+//! `/livez` shows that the process responds. `/readyz` shows whether the node can serve requests, and `/primary` whether its
+//! cluster also accepts writes. `/health` lists all checks, for people and monitoring. Only an unhealthy node returns 503.
 
 use std::sync::Arc;
 
@@ -43,11 +43,20 @@ pub(crate) async fn livez() -> &'static str {
 }
 
 pub(crate) async fn readyz(State(status): State<Arc<dyn NodeStatus>>) -> Response {
-    let reasons = status.report().not_ready;
+    probe(status.report().not_ready, "ready", "not_ready")
+}
+
+pub(crate) async fn primary(State(status): State<Arc<dyn NodeStatus>>) -> Response {
+    let mut reasons = status.report().not_ready;
+    reasons.extend(status.why_not_primary().map(str::to_owned));
+    probe(reasons, "primary", "not_primary")
+}
+
+fn probe(reasons: Vec<String>, passed: &'static str, failed: &'static str) -> Response {
     let (code, status) = if reasons.is_empty() {
-        (StatusCode::OK, "ready")
+        (StatusCode::OK, passed)
     } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "not_ready")
+        (StatusCode::SERVICE_UNAVAILABLE, failed)
     };
     (code, Json(ReadyBody { status, reasons })).into_response()
 }

@@ -40,7 +40,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use self::document::ServedDocument;
-use self::health::{health, livez, readyz};
+use self::health::{health, livez, primary, readyz};
 use self::metrics::metrics;
 use self::records::{fetch, publish, publish_many, search, tail};
 use crate::console;
@@ -92,6 +92,7 @@ pub(crate) fn router(state: &HttpState, status: Arc<dyn NodeStatus>, text: Metri
     let hosts = Arc::new(state.config.allowed_hosts.clone());
     let node_routes = Router::new()
         .route("/readyz", get(readyz))
+        .route("/primary", get(primary))
         .route("/health", get(health))
         .with_state(Arc::clone(&status));
     Router::new()

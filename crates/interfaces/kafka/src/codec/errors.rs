@@ -72,6 +72,7 @@ impl KafkaError {
     pub(crate) const UNACCEPTABLE_CREDENTIAL: Self = Self(93);
     pub(crate) const INVALID_UPDATE_VERSION: Self = Self(95);
     pub(crate) const UNKNOWN_TOPIC_ID: Self = Self(100);
+    pub(crate) const REBOOTSTRAP_REQUIRED: Self = Self(129);
     pub(crate) const FETCH_SESSION_TOPIC_ID_ERROR: Self = Self(106);
     pub(crate) const FENCED_MEMBER_EPOCH: Self = Self(110);
     pub(crate) const UNRELEASED_INSTANCE_ID: Self = Self(111);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use flotilla_client::ErrorReason;
 use flotilla_client::admin::{TopicDescription, TopicPartition};
 use flotilla_client::internal::list_lagging_replicas;
 use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, NodeId, PartitionName, TopicName};
@@ -81,7 +82,12 @@ pub(super) async fn handle(
         response.i32(operations);
     }
     if version >= 13 {
-        response.i16(KafkaError::NONE.0);
+        let error = if call.session.must_bootstrap_again(&call.client_id) {
+            KafkaError::REBOOTSTRAP_REQUIRED
+        } else {
+            KafkaError::NONE
+        };
+        response.i16(error.0);
     }
     response.end();
     Ok(())
@@ -253,6 +259,10 @@ async fn find_one(
     };
     let name = TopicName::parse(name).map_err(|_| KafkaError::INVALID_TOPIC)?;
     match client.admin().describe_topic(&name).await {
+        // Producers keep their records until the promotion, and would drop those of a topic that no longer exists.
+        Err(error) if error.reason() == Some(ErrorReason::ClusterStandby) => {
+            Err(KafkaError::LEADER_NOT_AVAILABLE)
+        }
         Err(error) if error.code() == ErrorCode::UnknownTopic => {
             // A client asks for a missing topic several times a second.
             if creates || call.session.topic_names.is_first_miss() {

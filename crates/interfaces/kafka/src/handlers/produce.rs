@@ -64,8 +64,12 @@ fn refused(error: ClientError) -> ResponseError {
     if error.reason() == Some(ErrorReason::InvalidTransactionState) {
         return ResponseError::new(KafkaError::INVALID_TXN_STATE, error.to_string());
     }
+    let is_elsewhere = matches!(
+        error.reason(),
+        Some(ErrorReason::ClusterRetired | ErrorReason::ClusterStandby)
+    );
     let mut error = ResponseError::from(error);
-    if error.code == KafkaError::LEADER_NOT_AVAILABLE {
+    if is_elsewhere || error.code == KafkaError::LEADER_NOT_AVAILABLE {
         // Kafka's producers try again after this error.
         error.code = KafkaError::NOT_LEADER_OR_FOLLOWER;
     }
@@ -313,6 +317,9 @@ impl Sent {
                 partitions.push((index, stored, details));
             }
             topics.push((topic, partitions));
+        }
+        if turns.iter().any(|(_, error)| error.is_some()) {
+            call.session.turn_away(&call.client_id);
         }
         for (turn, error) in turns {
             let mut order = call.session.produce_order.lock();

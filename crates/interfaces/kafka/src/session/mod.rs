@@ -1,5 +1,6 @@
 //! The state of one connection: who the client is, and its access to the node.
 
+pub(crate) mod departures;
 pub(crate) mod fetches;
 mod login;
 pub(crate) mod member_ids;
@@ -15,6 +16,7 @@ mod transaction;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_client::internal::kafka_transactions::{CheckSupportRequest, KafkaTransactions};
@@ -30,6 +32,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::KafkaConfig;
+use crate::session::departures::{DEPARTURE_INTERVAL, Departures};
 use crate::session::fetches::Fetches;
 use crate::session::login::Login;
 use crate::session::member_ids::MemberIds;
@@ -55,6 +58,7 @@ pub(crate) struct Session {
     pub(crate) shares: Shares,
     pub(crate) transaction: KnownTransaction,
     pub(crate) member_ids: Arc<MemberIds>,
+    pub(crate) departures: Arc<Departures>,
     pub(crate) produce_order: Mutex<ProduceOrder>,
     pub(crate) throttle: Throttle,
     pub(crate) connected_at: Timestamp,
@@ -67,6 +71,8 @@ pub(crate) struct Session {
     callers: Callers,
     state: Mutex<State>,
     redirected_at: Mutex<Instant>,
+    opened_at: Instant,
+    is_turned_away: AtomicBool,
 }
 
 /// The credentials of the client.
@@ -104,6 +110,27 @@ impl Session {
         is_due
     }
 
+    /// For a client that cannot go on. If the cluster is superseded, the client is [sent to look](departures) for its successor.
+    pub(crate) fn turn_away(&self, client_id: &str) {
+        if self.local.is_superseded() {
+            self.departures
+                .note(self.address.ip(), client_id, Instant::now());
+            self.is_turned_away.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn must_depart(&self) -> bool {
+        self.is_turned_away.load(Ordering::Relaxed)
+            && self.opened_at.elapsed() >= DEPARTURE_INTERVAL
+    }
+
+    pub(crate) fn must_bootstrap_again(&self, client_id: &str) -> bool {
+        self.local.is_superseded()
+            && self
+                .departures
+                .take(self.address.ip(), client_id, Instant::now())
+    }
+
     pub(crate) fn new(
         config: Arc<KafkaConfig>,
         callers: Callers,
@@ -119,6 +146,9 @@ impl Session {
         Self {
             config,
             connected_at: local.now(),
+            opened_at: Instant::now(),
+            is_turned_away: AtomicBool::new(false),
+            departures: Arc::default(),
             local,
             topic_names: TopicNames::default(),
             recoveries: KnownRecoveries::default(),

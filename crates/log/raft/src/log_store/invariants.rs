@@ -13,6 +13,10 @@ pub(crate) trait MachineProgress: Send + Sync {
     fn applied_index(&self) -> Option<u64>;
     /// The last entry that the durable snapshot covers.
     fn snapshot_index(&self) -> Option<u64>;
+    /// Whether the replica goes on if applied entries are damaged.
+    fn serves_with_damage(&self) -> bool {
+        false
+    }
 }
 
 /// A term never falls, and within a term the vote changes only to the elected leader.

@@ -4,6 +4,7 @@
 //! are appended, before they are durable: replication to followers runs in parallel with the sync on this node.
 
 mod append_times;
+mod damage;
 mod group_commit;
 mod invariants;
 mod pace;
@@ -15,6 +16,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds, RangeInclusive};
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_net::memory::budget;
 use flotilla_storage::{GroupLog, LogEntry, StorageError};
@@ -25,6 +27,7 @@ use openraft::{EntryPayload, RaftLogReader};
 use tokio::sync::oneshot;
 
 pub(crate) use self::append_times::AppendTimes;
+pub(crate) use self::damage::ReplicationBarrier;
 pub(crate) use self::group_commit::GroupCommit;
 pub(crate) use self::invariants::MachineProgress;
 use self::invariants::{
@@ -43,6 +46,8 @@ const REPLICATION_BYTES_MAX: usize = 1 << 20;
 const CATCH_UP_BYTES_MAX: usize = 256 << 10;
 /// Maximum bytes of entries that are read ahead for the state machine.
 const APPLY_BYTES_MAX: usize = 4 << 20;
+/// The pause before replication tries a damaged entry again.
+const DAMAGE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The log of one Raft group. Clones read the same log.
 #[derive(Clone)]
@@ -55,6 +60,7 @@ pub(crate) struct LogStore {
     /// `None` in the conformance suite, which changes a log without regard to its state machine.
     machine: Option<Arc<dyn MachineProgress>>,
     pub(crate) append_times: Arc<AppendTimes>,
+    pub(crate) barrier: Arc<ReplicationBarrier>,
 }
 
 /// Whether a log may begin at another index than the one after its purged part. In production this never happens,
@@ -80,6 +86,7 @@ impl LogStore {
             gaps: Gaps::Refused,
             machine: Some(machine),
             append_times: Arc::default(),
+            barrier: Arc::default(),
         }
     }
 
@@ -92,6 +99,7 @@ impl LogStore {
             gaps: Gaps::Allowed,
             machine: None,
             append_times: Arc::default(),
+            barrier: Arc::default(),
         }
     }
 
@@ -142,6 +150,41 @@ impl LogStore {
         decode(stored)
     }
 
+    /// The entry, if the error is about a damaged one that does not park the replica.
+    fn tolerated_damage(&self, error: &io::Error) -> Option<u64> {
+        let machine = self.machine.as_ref()?;
+        let cause = error.get_ref()?.downcast_ref::<StorageError>()?;
+        let index = cause.damaged_entry()?.get();
+        (machine.serves_with_damage() && Some(index) <= machine.applied_index()).then_some(index)
+    }
+
+    /// Reads for a follower, and ends before tolerated damage.
+    async fn read_to_replicate(&self, mut range: Range<u64>) -> io::Result<Vec<Entry>> {
+        while !range.is_empty() {
+            match self.read_stored(range.clone(), CATCH_UP_BYTES_MAX).await {
+                Err(error) => range.end = self.tolerated_damage(&error).ok_or(error)?,
+                read => return read,
+            }
+        }
+        self.barrier.set(range.start);
+        Ok(Vec::new())
+    }
+
+    /// At its start, openraft reads the first entry, and uses only its ID.
+    async fn first_entry(&self, index: u64) -> io::Result<Vec<Entry>> {
+        match self.read(index..index + 1, APPLY_BYTES_MAX).await {
+            Err(error) if self.tolerated_damage(&error).is_some() => {}
+            read => return read,
+        }
+        let log = self.log.clone();
+        let term = blocking(move || damage::term_at(&log, LogIndex::new(index)));
+        let term = term.await.map_err(io::Error::other)??;
+        Ok(vec![Entry {
+            log_id: RaftLogId::new(CommittedLeaderId::new(term.get()), index),
+            payload: EntryPayload::Blank,
+        }])
+    }
+
     fn clamp(&self, range: &impl RangeBounds<u64>) -> Range<u64> {
         let bounds = self.log.bounds();
         let first = self.first();
@@ -166,6 +209,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
         RB: RangeBounds<u64> + Clone + Debug + Send,
     {
         let range = self.clamp(&range);
+        if range.start == self.first() && range.end == range.start + 1 {
+            return self.first_entry(range.start).await;
+        }
         let mut entries: Vec<Entry> = Vec::new();
         let mut next = range.start;
         while next < range.end {
@@ -224,10 +270,13 @@ impl RaftLogReader<TypeConfig> for LogStore {
         }
         // Many groups can wait for their turn, each with its entries.
         let mut memory = budget().catch_up.reserve(REPLICATION_BYTES_MAX, None).await;
-        let entries = self.read_stored(range, CATCH_UP_BYTES_MAX).await?;
+        let entries = self.read_to_replicate(range).await?;
         let bytes = entries.iter().map(payload_bytes).sum();
         memory.settle(bytes);
         self.catch_up.take(bytes).await;
+        if self.barrier.is_at(start) {
+            tokio::time::sleep(DAMAGE_RETRY_DELAY).await;
+        }
         Ok(entries)
     }
 
@@ -280,12 +329,7 @@ fn key_log_ids(log: &GroupLog, first: RaftLogId, last: RaftLogId) -> io::Result<
         let (mut low, mut high) = (from, last);
         while high.index - low.index > 1 {
             let middle = low.index + (high.index - low.index) / 2;
-            let term = log
-                .term_at(LogIndex::new(middle))
-                .map_err(io::Error::other)?
-                .ok_or_else(|| {
-                    io::Error::other(format!("the log entry at index {middle} is missing"))
-                })?;
+            let term = damage::term_at(log, LogIndex::new(middle))?;
             let id = RaftLogId::new(CommittedLeaderId::new(term.get()), middle);
             if term.get() == from.leader_id.term {
                 low = id;

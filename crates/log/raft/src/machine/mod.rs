@@ -129,6 +129,10 @@ impl MachineProgress for Machine {
             Self::Coordinator(cell) => cell.snapshot_index(),
         }
     }
+
+    fn serves_with_damage(&self) -> bool {
+        matches!(self, Self::Partition(cell) if cell.serves_with_damage())
+    }
 }
 
 /// The state machine that openraft calls. Each group has one.

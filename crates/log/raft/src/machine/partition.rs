@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,9 +27,10 @@ use super::opening::{
 use super::save_budget::SaveBudget;
 use super::table_memory::{MemoryCharge, TableMemory};
 use super::{read_row, stored_membership};
-use crate::archive::Archive;
+use crate::archive::{Archive, Copies};
 use crate::blocking::blocking;
 use crate::codec::encode_log_id;
+use crate::limits::VOTERS_MIN;
 use crate::log_store::{completion, wait};
 use crate::rows::{
     APPLIED, INSTALLED, Image, IndexRow, aborted_keys_through, all_offset_index_keys,
@@ -71,6 +73,7 @@ pub(crate) struct PartitionCell {
     published: watch::Sender<Published>,
     watched: Notify,
     pub(crate) archive: Option<Arc<dyn Archive>>,
+    pub(crate) copies: Option<Arc<dyn Copies>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -182,6 +185,7 @@ impl PartitionCell {
             published,
             watched: Notify::new(),
             archive: None,
+            copies: None,
         })
     }
 
@@ -251,6 +255,31 @@ impl PartitionCell {
 
     pub(crate) fn is_rejected(&self, index: LogIndex) -> bool {
         !Defect::ServeRejected.is_planted() && self.inner.read().rejected.contains(&index)
+    }
+
+    /// Whether the group cannot continue without this replica, so that damage does not park it.
+    pub(crate) fn serves_with_damage(&self) -> bool {
+        let inner = self.inner.read();
+        let voters: Vec<_> = inner.membership.voter_ids().collect();
+        (1..VOTERS_MIN).contains(&voters.len())
+    }
+
+    /// The offset from which records are in the entries that have appended them.
+    pub(crate) fn appended_start(&self) -> Offset {
+        let compacted_end = self.with_compacted(|_, end| end);
+        compacted_end.max(self.published().local_start)
+    }
+
+    /// The records that the last run of the compaction has left in these entries.
+    pub(crate) fn rewritten_by(&self, entries: Range<LogIndex>) -> Option<Range<Offset>> {
+        let first_from = |index| {
+            self.with_compacted(|rows, end| {
+                let row = rows.get(rows.partition_point(|row| row.index < index));
+                row.map_or(end, |row| row.base_offset)
+            })
+        };
+        let offsets = first_from(entries.start)..first_from(entries.end);
+        (!offsets.is_empty()).then_some(offsets)
     }
 
     /// Whether compaction has moved older records into entries that this replica has not received yet.
@@ -711,7 +740,7 @@ fn put(key: Vec<u8>, value: Bytes) -> Row {
     Row::Put { key, value }
 }
 
-fn delete(range: std::ops::Range<Vec<u8>>) -> Row {
+fn delete(range: Range<Vec<u8>>) -> Row {
     Row::DeleteRange {
         start: range.start,
         end: range.end,

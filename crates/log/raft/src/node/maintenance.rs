@@ -71,6 +71,10 @@ impl RaftNode {
             ));
         }
         storage_conditions::update(&self.storage, self.conditions());
+        if !self.storage.damaged_groups().is_empty() {
+            // A replica that serves with damage may have got enough peers to be rebuilt.
+            self.damage.notify_one();
+        }
         self.check_strained_disk().await;
         self.check_clock().await;
     }

@@ -47,10 +47,11 @@ use self::rebuild::Parked;
 pub(crate) use self::rebuild::{Stage, decode_stage};
 use self::replacement::Replacement;
 pub use self::replication::{LedGroup, ReplicaState};
-use crate::archive::Archive;
+use crate::archive::{Archive, Copies};
 use crate::blocking::blocking;
 use crate::config::{RaftConfig, RaftConfigError};
 use crate::group::{Activated, Election, Exclusion, Group, GroupParts, Tenure, Timing};
+use crate::limits::VOTERS_MIN;
 use crate::log_store::{GroupCommit, LogStore, Pace};
 use crate::machine::{CoordinatorCell, Machine, PartitionCell, Raft, StateMachine, TableMemory};
 use crate::partition::Partition;
@@ -136,6 +137,7 @@ pub struct RaftNode {
     snapshot_turn: Arc<tokio::sync::Mutex<()>>,
     table_memory: Arc<TableMemory>,
     archive: OnceLock<Arc<dyn Archive>>,
+    copies: OnceLock<Arc<dyn Copies>>,
     /// Notified when storage has found damaged replicas.
     damage: Arc<Notify>,
     failure: watch::Sender<Option<String>>,
@@ -167,6 +169,7 @@ impl RaftNode {
             node: identity.node,
             group_commit: Arc::default(),
             archive: OnceLock::new(),
+            copies: OnceLock::new(),
             snapshot_turn: Arc::default(),
             table_memory: Arc::new(TableMemory::new(config.deduplication_memory_bytes)),
             catch_up: Pace::new(config.catch_up_bytes_per_second),
@@ -211,6 +214,11 @@ impl RaftNode {
         self.archive.get_or_init(|| archive);
     }
 
+    /// The same for the other copies of damaged records.
+    pub fn read_copies_from(&self, copies: Arc<dyn Copies>) {
+        self.copies.get_or_init(|| copies);
+    }
+
     /// The server for connections from other nodes.
     pub fn peer_server(&self) -> PeerServer {
         PeerServer {
@@ -238,8 +246,8 @@ impl RaftNode {
         self.failure.subscribe()
     }
 
-    /// Opens the replica of a group on this node. A damaged replica is parked. This is not an error, because the
-    /// other replicas continue to serve.
+    /// Opens the replica of a group on this node. A damaged replica is parked if its peers can rebuild it, or if it
+    /// cannot be opened. This is not an error, because the other groups continue to serve.
     pub fn open_group(
         self: &Arc<Self>,
         spec: GroupSpec,
@@ -266,6 +274,9 @@ impl RaftNode {
                     return Ok(Opened::Parked);
                 }
             };
+            if spec.kind == GroupKind::Partition && spec.replicas.len() < VOTERS_MIN {
+                self.storage.accept_lost_segments(spec.id);
+            }
             match self.open_replica(&spec, bootstrap).await {
                 Ok(()) => {
                     let is_whole = stored != Some(Stage::Rebuilding);
@@ -302,6 +313,7 @@ impl RaftNode {
                 let cell = PartitionCell::open(opened).await;
                 let mut cell = recovered(spec.id, Ok(cell))?;
                 cell.archive = self.archive.get().cloned();
+                cell.copies = self.copies.get().cloned();
                 cell.charge_to(self.table_memory.clone());
                 let cell = Arc::new(cell);
                 let group = self.build(log, Machine::Partition(cell.clone())).await?;
@@ -360,6 +372,11 @@ impl RaftNode {
         self.parked.ids()
     }
 
+    /// The groups with damaged entries on this node, including those that serve.
+    pub fn damaged_replicas(&self) -> Vec<RaftGroupId> {
+        self.storage.damaged_groups()
+    }
+
     /// The groups in storage, except the metadata group.
     pub fn stored_groups(&self) -> Vec<RaftGroupId> {
         let groups = self.storage.groups().into_iter();
@@ -400,18 +417,19 @@ impl RaftNode {
         let id = log.id();
         let excluded_by = self.stored_exclusion(id).await?;
         let config = self.config.to_openraft(&format!("raft group {id}"))?;
+        let store = LogStore::new(
+            log.clone(),
+            self.group_commit.clone(),
+            self.catch_up.for_group(),
+            Arc::new(machine.clone()),
+        );
         let network = NetworkFactory::new(
             id,
             self.links.clone(),
             self.credentials.clone(),
             &self.config,
             OutgoingSnapshots::new(&machine, self.snapshot_turn.clone()),
-        );
-        let store = LogStore::new(
-            log.clone(),
-            self.group_commit.clone(),
-            self.catch_up.for_group(),
-            Arc::new(machine.clone()),
+            store.barrier.clone(),
         );
         let append_times = store.append_times.clone();
         let raft = Raft::new(

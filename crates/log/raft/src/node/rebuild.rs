@@ -6,6 +6,8 @@
 //!                 └── too few other replicas: it stays parked, and nothing is deleted
 //! ```
 //!
+//! A partition with fewer than three voters is not parked while it can run: see [`crate::positions::damaged`].
+//!
 //! A parked replica neither votes nor acknowledges, because it may lack entries that it has acknowledged. The
 //! current stage is stored, so that a restart continues from there. The vote is never deleted. A damaged replica of
 //! the metadata group stops the node instead, because a node cannot serve without it.
@@ -24,9 +26,11 @@ use super::peers::most_advanced;
 use super::{Bootstrap, GroupKind, GroupSpec, OpenGroupError, RaftNode};
 use crate::codec::{DecodeError, FORMAT, Reader};
 use crate::group::RemovalProgress;
+use crate::limits::VOTERS_MIN;
 use crate::log_store::{completion, wait};
+use crate::partition::Partition;
 use crate::peer::FrameKind;
-use crate::replica::{Replica, VOTERS_MIN};
+use crate::replica::Replica;
 use crate::rows::{exclusion_key, parked_key};
 use crate::type_config::RaftLogId;
 
@@ -137,6 +141,9 @@ impl RaftNode {
             // Only one task at a time may empty a replica.
             let _turn = self.emptying.lock().await;
             let kind = match self.groups.get(id) {
+                Some(Replica::Partition(partition)) if self.serves_with_damage(&partition) => {
+                    continue;
+                }
                 Some(Replica::Partition(_)) => GroupKind::Partition,
                 Some(Replica::Coordinator(_)) => GroupKind::Coordinator,
                 // It is already parked, or will be when it is opened.
@@ -157,6 +164,13 @@ impl RaftNode {
             };
             self.park(spec, before).await;
         }
+    }
+
+    fn serves_with_damage(&self, partition: &Partition) -> bool {
+        let group = partition.group();
+        // A replica that was emptied may know only an old membership.
+        let is_complete = !self.is_parked(group.id) && !group.exclusion.holds();
+        is_complete && group.failure().is_none() && partition.cell().serves_with_damage()
     }
 
     /// Stops a replica and returns the voters of its group. From now on, other replicas lead.
@@ -435,8 +449,7 @@ async fn rebuild(node: Weak<RaftNode>, spec: GroupSpec) {
                         %group,
                         replicas = spec.replicas.len(),
                         "a damaged replica cannot be rebuilt, because there are too few other replicas to \
-                         continue without it. No data was deleted. Delete the topic, or see \"Lost majority\" in \
-                         the runbooks"
+                         continue without it. No data was deleted. See \"Damaged replicas\" in the runbooks"
                     );
                 }
                 Progress::Stuck | Progress::Waits | Progress::Fails(_) => {}

@@ -37,9 +37,23 @@ impl Partition {
         &self,
         offsets: Range<Offset>,
     ) -> BoxFuture<'_, Result<CommittedBatches, ReadError>> {
+        self.read_from(Source::new(&self.group.log, &self.cell, offsets))
+    }
+
+    /// The same, but damaged records are not read from other copies.
+    pub fn read_own_batches(
+        &self,
+        offsets: Range<Offset>,
+    ) -> BoxFuture<'_, Result<CommittedBatches, ReadError>> {
+        self.read_from(Source::new(&self.group.log, &self.cell, offsets).without_copies())
+    }
+
+    fn read_from<'a>(
+        &'a self,
+        mut source: Source<'a>,
+    ) -> BoxFuture<'a, Result<CommittedBatches, ReadError>> {
         Box::pin(async move {
             self.require_complete()?;
-            let mut source = Source::new(&self.group.log, &self.cell, offsets);
             let batches = source.next().await;
             self.require_complete()?;
             Ok(CommittedBatches {

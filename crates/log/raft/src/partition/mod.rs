@@ -12,6 +12,7 @@
 mod backup;
 mod chain;
 mod compaction;
+mod damage;
 mod deduplication;
 mod expiry;
 mod fencing;

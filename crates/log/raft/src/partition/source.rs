@@ -6,7 +6,7 @@ use flotilla_types::{Defect, LogIndex, Offset, Timestamp};
 
 use crate::machine::{PartitionCell, PurgeCount};
 use crate::positions::{
-    ReadError, archived, batch_of, batches_at, find, first_unpurged, hole_at, read_entries,
+    ReadError, archived, batch_of, batches_at, damaged, find, first_unpurged, hole_at,
 };
 
 /// Bytes of entries that are read at a time.
@@ -21,6 +21,8 @@ pub(super) struct Source<'a> {
     pub(super) until: Offset,
     /// The entry after the last one that was read.
     next: Option<LogIndex>,
+    /// Whether damaged records are read from other copies.
+    uses_copies: bool,
 }
 
 impl<'a> Source<'a> {
@@ -35,7 +37,13 @@ impl<'a> Source<'a> {
             offset: range.start,
             until: range.end,
             next: None,
+            uses_copies: true,
         }
+    }
+
+    pub(super) const fn without_copies(mut self) -> Self {
+        self.uses_copies = false;
+        self
     }
 
     /// The next batches, or none at the end.
@@ -50,17 +58,13 @@ impl<'a> Source<'a> {
                 return Ok(Vec::new());
             }
             let (start, purges) = (self.offset, self.cell.aborts().purge_count());
-            let batches = match self.cell.place_of(self.offset) {
-                Some(place) => {
-                    let batches = batches_at(self.log, self.cell, self.offset, place).await?;
-                    batches.map(|batches| self.wanted(batches, place.end))
+            let batches = match self.read().await {
+                Err(error) if self.uses_copies => {
+                    let copy = damaged::read_copy(self.cell, error, READ_BYTES).await?;
+                    self.next = None;
+                    Some(self.wanted(copy.batches, copy.next_offset))
                 }
-                None => {
-                    match archived::batches(self.log, self.cell, self.offset, READ_BYTES).await? {
-                        Some(read) => Some(self.wanted(read.batches, read.next_offset)),
-                        None => self.read_log().await?,
-                    }
-                }
+                read => read?,
             };
             let Some(batches) = batches else { continue };
             match self.without_aborted(batches, purges).await? {
@@ -68,6 +72,18 @@ impl<'a> Source<'a> {
                 Some(batches) => return Ok(batches),
                 None => (self.offset, self.next) = (start, None),
             }
+        }
+    }
+
+    /// `None` if the records have moved meanwhile.
+    async fn read(&mut self) -> Result<Option<Vec<RewrittenBatch>>, ReadError> {
+        if let Some(place) = self.cell.place_of(self.offset) {
+            let batches = batches_at(self.log, self.cell, self.offset, place).await?;
+            return Ok(batches.map(|batches| self.wanted(batches, place.end)));
+        }
+        match archived::batches(self.log, self.cell, self.offset, READ_BYTES).await? {
+            Some(read) => Ok(Some(self.wanted(read.batches, read.next_offset))),
+            None => self.read_log().await,
         }
     }
 
@@ -112,7 +128,9 @@ impl<'a> Source<'a> {
             self.offset = restored_end;
             return Ok(None);
         }
-        let entries = read_entries(self.log, first..applied.next(), READ_BYTES).await;
+        let range = first..applied.next();
+        let entries =
+            damaged::read_appended(self.log, self.cell, range, self.offset, READ_BYTES).await;
         let last = entries.iter().flatten().last().map(|entry| entry.id.index);
         if self.cell.published().local_start > self.offset
             || self.cell.place_of(self.offset).is_some()
@@ -122,7 +140,7 @@ impl<'a> Source<'a> {
             return Ok(None);
         }
         let Some(last) = last else {
-            return Err(entries.map_or_else(ReadError::from, |_| hole_at(first)));
+            return Err(entries.err().unwrap_or_else(|| hole_at(first)));
         };
         let mut batches = Vec::new();
         for entry in entries? {

@@ -11,6 +11,7 @@ use flotilla_types::{NodeId, RaftGroupId};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
+use openraft::LogIdOptionExt;
 use openraft::RPCTypes;
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
@@ -33,6 +34,7 @@ use super::message::{Reply, encode_snapshot_head, encode_transfer, encode_vote_r
 use super::opening::SLOW_CONNECT_TIMEOUT;
 use super::outgoing_snapshots::OutgoingSnapshots;
 use crate::config::RaftConfig;
+use crate::log_store::ReplicationBarrier;
 use crate::type_config::{Snapshot, SnapshotData, TypeConfig, Vote};
 
 type RpcError = RPCError<TypeConfig>;
@@ -49,6 +51,7 @@ const DOUBLINGS_MAX: u32 = 4;
 /// Creates the clients of one group.
 pub(crate) struct NetworkFactory {
     snapshots: OutgoingSnapshots,
+    barrier: Arc<ReplicationBarrier>,
     group: RaftGroupId,
     links: Arc<Links>,
     credentials: Arc<Credentials>,
@@ -63,9 +66,11 @@ impl NetworkFactory {
         credentials: Arc<Credentials>,
         config: &RaftConfig,
         snapshots: OutgoingSnapshots,
+        barrier: Arc<ReplicationBarrier>,
     ) -> Self {
         Self {
             snapshots,
+            barrier,
             group,
             links,
             credentials,
@@ -77,6 +82,7 @@ impl NetworkFactory {
     fn network(&self, target: u64, purpose: Purpose) -> Network {
         Network {
             snapshots: self.snapshots.clone(),
+            barrier: self.barrier.clone(),
             group: self.group,
             target: NodeId::new(target),
             links: self.links.clone(),
@@ -111,6 +117,7 @@ enum Purpose {
 /// The client for one replica of one group.
 pub(crate) struct Network {
     snapshots: OutgoingSnapshots,
+    barrier: Arc<ReplicationBarrier>,
     group: RaftGroupId,
     target: NodeId,
     links: Arc<Links>,
@@ -256,6 +263,15 @@ impl NetStreamAppend<TypeConfig> for Network {
                         Some((Err(error), None))
                     }
                 }
+            });
+            // openraft purges no entry that a running stream still has to send. It must get the acknowledgement first, or it
+            // would repeat a probe that begins in the damage.
+            let results = results.flat_map(move |result| {
+                let is_at_damage = kind == FrameKind::Append
+                    && matches!(&result, Ok(Ok(matched)) if network.barrier.is_at(matched.next_index()));
+                let end = is_at_damage.then(|| Unreachable::from_string("the next entry is damaged"));
+                let end = end.map(|error| Err(RpcError::Unreachable(error)));
+                stream::iter([result].into_iter().chain(end))
             });
             Ok(results.boxed())
         })

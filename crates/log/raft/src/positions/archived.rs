@@ -8,8 +8,9 @@ use flotilla_state::partition::RewrittenBatch;
 use flotilla_storage::GroupLog;
 use flotilla_types::{LeaderEpoch, Offset, Term, Timestamp};
 
+use super::damaged::read_copy;
 use super::{Batches, Cursor, ReadError, local_start, read_local};
-use crate::archive::{Archive, CommittedBatches};
+use crate::archive::{Archive, CommittedBatches, CopyError};
 use crate::machine::PartitionCell;
 
 /// The offset of the first record that was appended at `oldest` or later. With `None`, returns the log start offset.
@@ -45,7 +46,10 @@ pub(crate) async fn read(
         Err(error) => error,
         read => return read,
     };
-    let read = batches(log, cell, from.0, bytes_max).await?.ok_or(error)?;
+    let read = match batches(log, cell, from.0, bytes_max).await? {
+        Some(read) => read,
+        None => read_copy(cell, error, bytes_max).await?,
+    };
     let epoch = cell.published().applied_term.map(Term::to_leader_epoch);
     let served = |stored: RewrittenBatch| with_epoch_at_most(stored.batch, epoch);
     Ok(Batches {
@@ -104,7 +108,10 @@ pub(crate) fn offsets_from(cell: &PartitionCell, offset: Offset) -> Option<Range
 }
 
 fn archive_of(cell: &PartitionCell) -> Result<&dyn Archive, ReadError> {
-    cell.archive
-        .as_deref()
-        .ok_or_else(|| ReadError::Archive("archive.url is not set on this node".to_owned()))
+    let unset = || {
+        ReadError::Archive(CopyError::unavailable(
+            "archive.url is not set on this node",
+        ))
+    };
+    cell.archive.as_deref().ok_or_else(unset)
 }

@@ -4,7 +4,8 @@ use flotilla_state::partition::{RewrittenBatch, rewritten_batches};
 use flotilla_storage::GroupLog;
 use flotilla_types::{Offset, Timestamp};
 
-use super::{ReadError, hole_at, read_entries};
+use super::damaged::{Entries, read_or_examine, unreadable};
+use super::{ReadError, hole_at};
 use crate::machine::{OldestKept, PartitionCell, Place};
 
 /// The batches that a place has. `None` if a later run has moved them in the meantime.
@@ -17,10 +18,20 @@ pub(crate) async fn batches_at(
     let Some(index) = place.index else {
         return Ok(Some(Vec::new()));
     };
-    let entries = read_entries(log, index..index.next(), usize::MAX).await;
-    let entry = match entries {
-        Ok(entries) => entries.into_iter().next().ok_or_else(|| hole_at(index)),
-        Err(error) => Err(error.into()),
+    let entry = match read_or_examine(log, cell, index..index.next(), usize::MAX).await {
+        Ok(Entries::Intact(entries)) => entries.into_iter().next().ok_or_else(|| hole_at(index)),
+        Ok(Entries::Damaged(_)) => {
+            // After a run that has removed nothing, earlier copies have the same records.
+            let done = cell.with_state(|state| state.compacted().copied());
+            let has_cleaned = done.is_none_or(|done| done.run.clean_to > Offset::ZERO);
+            Err(unreadable(
+                log,
+                cell,
+                offset..place.end,
+                has_cleaned.then_some(place.run),
+            ))
+        }
+        Err(error) => Err(error),
     };
     let entry = match entry {
         Ok(entry) => entry,
@@ -43,8 +54,19 @@ pub(crate) async fn first_kept(
 ) -> Result<Result<OldestKept, Offset>, ReadError> {
     offset = offset.max(cell.compacted_before(oldest));
     while let Some(place) = cell.place_of(offset) {
-        let Some(batches) = batches_at(log, cell, offset, place).await? else {
-            continue;
+        let batches = match (batches_at(log, cell, offset, place).await, place.index) {
+            (Ok(Some(batches)), _) => batches,
+            (Ok(None), _) => continue,
+            // Their age is unknown, so they do not count as expired.
+            (Err(ReadError::Unreadable(_)), Some(index)) => {
+                return Ok(Ok(OldestKept {
+                    bound: oldest,
+                    offset,
+                    index,
+                    appended_at: None,
+                }));
+            }
+            (Err(error), _) => return Err(error),
         };
         let mut batches = batches.iter();
         let kept = batches.find(|one| one.appended_at >= oldest && one.batch.end_offset() > offset);

@@ -6,6 +6,7 @@
 
 pub(crate) mod archived;
 mod compacted;
+pub(crate) mod damaged;
 mod lent;
 mod scan;
 mod walk;
@@ -27,6 +28,7 @@ pub(crate) use self::lent::lend;
 use self::scan::Scan;
 pub(crate) use self::scan::batch_of;
 use self::walk::Walk;
+use crate::archive::{CopyError, DamagedRecords};
 use crate::blocking::blocking;
 use crate::machine::{IndexBound, OldestKept, PartitionCell, Published};
 use crate::rows::{IndexRow, all_offset_index_keys, offset_index_key};
@@ -83,19 +85,38 @@ pub enum ReadError {
     #[error("this replica has not received all records yet")]
     Incomplete,
     #[error("these records are only in the archive, which cannot be read: {0}")]
-    Archive(String),
+    Archive(CopyError),
+    /// This replica serves although it is damaged, and other copies were not tried.
+    #[error("the records from offset {} up to {} are damaged in this replica", .0.offsets.start, .0.offsets.end)]
+    Unreadable(DamagedRecords),
+    /// The same after they were tried.
+    #[error(transparent)]
+    NoCopy(CopyError),
+}
+
+impl ReadError {
+    /// The records that certainly have no intact copy.
+    pub fn lost(&self) -> Option<std::ops::Range<Offset>> {
+        match self {
+            Self::Archive(error) | Self::NoCopy(error) => error.lost.clone(),
+            _ => None,
+        }
+    }
 }
 
 impl From<io::Error> for ReadError {
     fn from(error: io::Error) -> Self {
-        let cause = error.get_ref();
-        match cause.and_then(|cause| cause.downcast_ref::<StorageError>()) {
-            Some(StorageError::DamagedEntry { .. } | StorageError::MissingEntry { .. }) => {
-                Self::Damaged(error)
-            }
-            _ => Self::Storage(error),
+        match damaged_entry(&error) {
+            Some(_) => Self::Damaged(error),
+            None => Self::Storage(error),
         }
     }
+}
+
+/// The entry, if the error of a read means that one is damaged or missing.
+pub(crate) fn damaged_entry(error: &io::Error) -> Option<LogIndex> {
+    let cause = error.get_ref()?.downcast_ref::<StorageError>()?;
+    cause.damaged_entry()
 }
 
 /// The offset of the first record on the disk that was appended at `oldest` or later.
@@ -163,10 +184,7 @@ async fn find_kept(
         Some(known) if known.offset == start => known.index.max(first_unpurged(log)),
         _ => find(log, cell, start).await.map_err(ReadError::Storage)?,
     };
-    let mut walk = Walk {
-        index: first,
-        offset: start,
-    };
+    let mut walk = Walk::new(first, start);
     if first <= applied
         && let Some(kept) = walk.advance(log, cell, applied, oldest).await?
     {
@@ -175,7 +193,7 @@ async fn find_kept(
     if let Some(row) =
         last_row_before(log, cell, walk.offset..published.high_watermark, oldest).await?
     {
-        walk.index = walk.index.max(row.index);
+        walk.skip_to(row);
     }
     while walk.index <= applied && walk.offset < published.high_watermark {
         if let Some(kept) = walk.advance(log, cell, applied, oldest).await? {
@@ -245,7 +263,9 @@ async fn read_local(
     let Some(applied) = published.applied else {
         return Ok(scan.finish(None));
     };
-    scan.take_compacted(log, cell).await?;
+    if let Err(error) = scan.take_compacted(log, cell).await {
+        return scan.finish_before(error);
+    }
     if scan.is_nearly_full() {
         return Ok(scan.finish(None));
     }
@@ -264,14 +284,17 @@ async fn read_local(
         let range = index..applied.next();
         // Only as much as is missing, because the rest would be discarded.
         let missing = scan.bytes_max.saturating_sub(scan.bytes);
-        let entries = read_entries(log, range, missing.clamp(READ_BYTES_MIN, READ_BYTES_MAX)).await;
+        let bytes = missing.clamp(READ_BYTES_MIN, READ_BYTES_MAX);
+        let entries = damaged::read_appended(log, cell, range, scan.next_offset, bytes).await;
         // The records may have left the disk since their entry was looked up.
         check_range(offset, cell.published())?;
         if !matches!(&entries, Ok(entries) if !entries.is_empty()) {
             // Compaction may have moved them.
             if cell.place_of(scan.next_offset).is_some() {
-                scan.take_compacted(log, cell).await?;
-                return Ok(scan.finish(None));
+                return match scan.take_compacted(log, cell).await {
+                    Ok(()) => Ok(scan.finish(None)),
+                    Err(error) => scan.finish_before(error),
+                };
             }
             // If the records are still there, only entries before them can be purged. A cursor at the end of the log
             // points to such an entry after all earlier records were deleted.
@@ -281,7 +304,10 @@ async fn read_local(
                 continue;
             }
         }
-        let entries = entries?;
+        let entries = match entries {
+            Ok(entries) => entries,
+            Err(error) => return scan.finish_before(error),
+        };
         let Some(last) = entries.last() else {
             return Err(hole_at(index));
         };
@@ -506,7 +532,7 @@ pub(crate) async fn first_record(
         return Ok(None);
     };
     let index = find(log, cell, offset).await.map_err(ReadError::Storage)?;
-    let mut walk = Walk { index, offset };
+    let mut walk = Walk::new(index, offset);
     while walk.index <= applied {
         if let Some(kept) = walk.advance(log, cell, applied, ever).await? {
             return Ok(kept.appended_at.map(|time| (kept.offset, time)));

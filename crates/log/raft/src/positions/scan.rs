@@ -95,6 +95,14 @@ impl Scan {
         Ok(())
     }
 
+    /// The records before damaged ones are returned, and the next read meets the damage at its start.
+    pub(crate) fn finish_before(self, error: ReadError) -> Result<Batches, ReadError> {
+        if matches!(error, ReadError::Unreadable(_)) && !self.batches.is_empty() {
+            return Ok(self.finish(None));
+        }
+        Err(error)
+    }
+
     pub(crate) fn finish(self, cursor: Option<Cursor>) -> Batches {
         Batches {
             batches: self.batches,

@@ -4,21 +4,42 @@ use flotilla_state::partition::{PartitionState, append_time};
 use flotilla_storage::GroupLog;
 use flotilla_types::{LogIndex, Offset, Timestamp};
 
-use super::{READ_BYTES_MIN, ReadError, batch_of, first_unpurged, hole_at, read_entries};
+use super::damaged::{Entries, read_or_examine};
+use super::{READ_BYTES_MIN, ReadError, batch_of, first_unpurged, hole_at};
 use crate::machine::{OldestKept, PartitionCell};
+use crate::rows::IndexRow;
 
 /// A scan of the batches from `index` on, without those below `offset`.
 pub(super) struct Walk {
     pub(super) index: LogIndex,
     pub(super) offset: Offset,
+    /// The first of the damaged entries that were passed since the last batch.
+    damaged: Option<LogIndex>,
 }
 
 impl Walk {
+    pub(super) const fn new(index: LogIndex, offset: Offset) -> Self {
+        Self {
+            index,
+            offset,
+            damaged: None,
+        }
+    }
+
+    /// Continues at a batch that is known to be too old.
+    pub(super) fn skip_to(&mut self, row: IndexRow) {
+        if row.index > self.index {
+            *self = Self::new(row.index, self.offset.max(row.base_offset));
+        }
+    }
+
     /// A restored log has gaps where transactions were aborted. A consumer can be there, so a gap expires with the batch after it.
+    /// So do damaged records.
     pub(super) fn with_gap(&self, cell: &PartitionCell, mut kept: OldestKept) -> OldestKept {
-        if self.offset < cell.with_state(PartitionState::restored_end) {
+        if self.damaged.is_some() || self.offset < cell.with_state(PartitionState::restored_end) {
             kept.offset = self.offset;
         }
+        kept.index = self.damaged.unwrap_or(kept.index);
         kept
     }
 
@@ -31,7 +52,7 @@ impl Walk {
         oldest: Timestamp,
     ) -> Result<Option<OldestKept>, ReadError> {
         let range = self.index..applied.next();
-        let entries = read_entries(log, range, READ_BYTES_MIN).await;
+        let entries = read_or_examine(log, cell, range, READ_BYTES_MIN).await;
         // The index can lead to deleted entries, which may have been purged since. Compaction moves retained ones, too.
         let first = first_unpurged(log);
         if first > self.index
@@ -41,7 +62,14 @@ impl Walk {
             self.index = first;
             return Ok(None);
         }
-        let entries = entries?;
+        let entries = match entries? {
+            Entries::Intact(entries) => entries,
+            Entries::Damaged(damaged) => {
+                self.damaged.get_or_insert(self.index);
+                self.index = damaged.end;
+                return Ok(None);
+            }
+        };
         let Some(last) = entries.last() else {
             return Err(hole_at(self.index));
         };
@@ -66,6 +94,7 @@ impl Walk {
                 }));
             }
             self.offset = batch.end_offset();
+            self.damaged = None;
         }
         self.index = after;
         Ok(None)

@@ -10,8 +10,10 @@ use flotilla_storage::{GroupLog, Identity, Storage};
 use flotilla_types::{Incarnation, NodeId, Offset, RaftGroupId, Timestamp};
 
 use super::RecoveryError;
+use super::archived::ArchivedPoint;
 use super::notes::Notes;
 use crate::codec::{DecodeError, FORMAT, Reader, Writer, decode_log_id, decode_vote, from_log_id};
+use crate::limits::VOTERS_MIN;
 use crate::machine::{Replayed, StoredRecords, replay_partition, replay_small};
 use crate::node::{Stage, decode_stage};
 use crate::rows::{exclusion_key, parked_key};
@@ -30,6 +32,7 @@ pub(super) struct Inventory {
     pub(super) replicas: BTreeMap<RaftGroupId, Replica>,
     /// Groups with stored entries that cannot be used: they are damaged, or unknown to the metadata of the node.
     pub(super) unusable: BTreeSet<RaftGroupId>,
+    pub(super) archived: Option<ArchivedPoint>,
 }
 
 /// A replica, as if all its entries were committed.
@@ -73,9 +76,17 @@ impl Inventory {
             term: voted_term(notes.log())?,
             replicas: [(id, own)].into(),
             unusable: BTreeSet::new(),
+            archived: None,
         };
         let groups = storage.groups().into_iter();
         for id in groups.filter(|one| *one != id && !metadata.is_removed(*one)) {
+            // Such a replica has served without its lost files, and has acknowledged records since.
+            let placed = metadata.placement(id);
+            if metadata.partition_of_group(id).is_some()
+                && placed.is_some_and(|placed| placed.replicas.len() < VOTERS_MIN)
+            {
+                storage.accept_lost_segments(id);
+            }
             let Ok(log) = storage.group(id) else {
                 inventory.unusable.insert(id);
                 continue;
@@ -90,6 +101,17 @@ impl Inventory {
             }
         }
         Ok(inventory)
+    }
+
+    /// Keeps only the offsets of the partitions that this node has, because tables can be large.
+    pub(super) fn add_archived(&mut self, mut point: ArchivedPoint, metadata: &MetadataState) {
+        for (id, records) in &mut point.partitions {
+            let placed = metadata.partition(*id);
+            if placed.is_none_or(|placed| self.replicas.contains_key(&placed.raft_group)) {
+                records.tables = Bytes::new();
+            }
+        }
+        self.archived = Some(point);
     }
 
     /// The same replicas, from an old copy of the directory.
@@ -122,6 +144,9 @@ impl Inventory {
     /// Whether the logs are still the same. An earlier release ignores a prepared recovery, and may have run meanwhile.
     pub(super) fn describes(&self, storage: &Storage) -> bool {
         self.replicas.iter().all(|(id, replica)| {
+            if replica.records().is_some() {
+                storage.accept_lost_segments(*id);
+            }
             storage.group(*id).is_ok_and(|log| {
                 // An installed image can be ahead of the log.
                 log.bounds().last.map(from_log_id).max(replica.committed) == Some(replica.last)
@@ -144,6 +169,9 @@ impl Inventory {
         for id in &self.unusable {
             out.put_u32(id.get());
         }
+        if let Some(archived) = &self.archived {
+            archived.encode(&mut out);
+        }
         out.into()
     }
 
@@ -157,6 +185,7 @@ impl Inventory {
             term: reader.u64(WHAT)?,
             replicas: BTreeMap::new(),
             unusable: BTreeSet::new(),
+            archived: None,
         };
         for _ in 0..reader.u32(WHAT)? {
             let id = RaftGroupId::new(reader.u32(WHAT)?);
@@ -165,6 +194,9 @@ impl Inventory {
         for _ in 0..reader.u32(WHAT)? {
             let id = RaftGroupId::new(reader.u32(WHAT)?);
             inventory.unusable.insert(id);
+        }
+        if !reader.is_at_end() {
+            inventory.archived = Some(ArchivedPoint::decode(&mut reader)?);
         }
         reader.finish(WHAT)?;
         Ok(inventory)

@@ -12,6 +12,7 @@
 //!
 //! Each step is stored before the next one begins, and can be repeated. No Raft group runs between the first and the last.
 
+mod archived;
 mod error;
 mod inventory;
 mod marker;
@@ -31,6 +32,7 @@ use flotilla_storage::{Identity, Storage};
 use flotilla_types::{ClusterId, NodeId, RaftGroupId, Timestamp};
 use futures::future::BoxFuture;
 
+pub use self::archived::{ArchivedPoint, ArchivedRecords};
 pub use self::error::{NodeList, RecoveryError};
 use self::inventory::Inventory;
 use self::marker::{Marker, Step};
@@ -58,6 +60,8 @@ pub struct Request {
     pub is_forced: bool,
     /// The operator has declared the directory to be an old copy. It may lack entries that the node has acknowledged.
     pub is_old_copy: bool,
+    /// The last point of the archive, if that can be read.
+    pub archived: Option<ArchivedPoint>,
     pub now: Timestamp,
     /// A random number.
     pub entropy: u64,
@@ -182,8 +186,15 @@ async fn prepare(
             None => {}
         }
     }
-    let inventory = Inventory::take(storage, notes, &identity, request.now).await?;
+    let mut inventory = Inventory::take(storage, notes, &identity, request.now).await?;
     let metadata = inventory.metadata()?;
+    if let Some(point) = request
+        .archived
+        .as_ref()
+        .filter(|point| point.belongs_to(&metadata))
+    {
+        inventory.add_archived(point.clone(), &metadata);
+    }
     let members = inventory.members();
     for &node in &request.survivors {
         let is_member = match metadata.duty(node) {

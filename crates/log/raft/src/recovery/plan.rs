@@ -14,6 +14,7 @@ use flotilla_state::recovery::{Loss, MovedOffset, RecoveredPartition, Recovery};
 use flotilla_types::{FoundingId, LeaderEpoch, NodeId, Offset, RaftGroupId};
 
 use super::RecoveryError;
+use super::archived::ArchivedRecords;
 use super::inventory::{Inventory, Replica};
 use crate::group::CAUGHT_UP_ENTRIES;
 use crate::rows::Image;
@@ -39,6 +40,8 @@ pub(super) struct Continuation {
     pub(super) membership: Membership,
     /// The survivors that keep their logs. All others empty theirs.
     pub(super) kept: BTreeSet<NodeId>,
+    /// Set if no replica has survived. The source appends their command after the membership.
+    pub(super) archived: Option<ArchivedRecords>,
 }
 
 /// The usable replicas of one group. The first one is the source.
@@ -63,15 +66,31 @@ impl Plan {
             moved_offsets: Vec::new(),
         };
         let mut replicas = BTreeMap::new();
+        let points = inventories.iter().filter_map(|one| one.archived.as_ref());
+        let point = points.max_by_key(|point| point.number);
+        let mut loads = Vec::new();
         for (id, placed) in former.partitions() {
             let holders = Holders::of(placed.raft_group, inventories);
-            let records = holders.source().and_then(Replica::records);
-            let end = records.map_or(Offset::ZERO, |records| records.end);
-            let loss = holders.loss(placed);
-            let survived = RecoveredPartition { end, loss };
-            recovery.partitions.insert(id, survived);
             let hosts = holders.hosts(placed, &recovery.survivors);
-            let continuation = holders.continuation(&hosts, plan.term);
+            let mut continuation = holders.continuation(&hosts, plan.term);
+            let records = holders.source().and_then(Replica::records);
+            let mut survived = RecoveredPartition {
+                end: records.map_or(Offset::ZERO, |records| records.end),
+                loss: holders.loss(placed),
+            };
+            let archived = point.and_then(|point| point.partitions.get(&id));
+            if let (Loss::Everything, Some(archived)) = (survived.loss, archived) {
+                survived = RecoveredPartition {
+                    end: archived.end,
+                    loss: Loss::Tail,
+                };
+                continuation.archived = Some(archived.clone());
+                let topic = former.topic(id.topic);
+                if topic.is_some_and(|topic| topic.local_retention().is_none()) {
+                    loads.push(id.topic);
+                }
+            }
+            recovery.partitions.insert(id, survived);
             plan.partitions.insert(placed.raft_group, continuation);
             replicas.insert(placed.raft_group, hosts);
         }
@@ -90,6 +109,7 @@ impl Plan {
             founding,
             starts: starts.collect(),
             replicas,
+            loads,
         });
         let image = holders.image(plan.term, membership, plan.metadata.encode().into());
         plan.images.insert(RaftGroupId::METADATA, image);
@@ -172,6 +192,7 @@ impl<'a> Holders<'a> {
             entry: log_id(term, last.map_or(0, |last| last + 1)),
             membership: membership(&voters, &learners),
             kept: kept.into_keys().collect(),
+            archived: None,
         }
     }
 

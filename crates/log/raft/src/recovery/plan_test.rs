@@ -61,6 +61,7 @@ fn survivor(node: u64, last: Option<(u64, u64)>) -> Inventory {
     let state = replica((1, 9), Contents::State(metadata().encode().into()));
     let replicas = records.into_iter().chain([(RaftGroupId::METADATA, state)]);
     Inventory {
+        archived: None,
         node: NodeId::new(node),
         start: Lineage::first(1).current(),
         taken_at: Timestamp::from_millis(node.cast_signed()),

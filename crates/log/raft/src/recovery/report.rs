@@ -1,11 +1,14 @@
 //! What a survivor has, and what may be lost.
 
+use std::ops::Range;
 use std::slice;
 
 use flotilla_state::groups::CoordinatorState;
 use flotilla_state::metadata::{MetadataState, Partition};
 use flotilla_state::recovery::{Loss, MovedOffset};
-use flotilla_types::{GroupId, NodeId, Offset, PartitionIndex, RaftGroupId, TopicName};
+use flotilla_types::{
+    GroupId, NodeId, Offset, PartitionId, PartitionIndex, RaftGroupId, TopicName,
+};
 
 use super::RecoveryError;
 use super::inventory::{Inventory, Replica};
@@ -29,6 +32,10 @@ pub struct Report {
     pub moved_offsets: Vec<ReportedOffset>,
     /// Groups with data on this node that its metadata does not know. The data is deleted.
     pub unknown_groups: Vec<RaftGroupId>,
+    /// The location of the archive that the cluster has last written.
+    pub archive_location: Option<String>,
+    /// The point of that archive from which lost partitions continue.
+    pub archived_point: Option<u64>,
     pub warnings: Vec<String>,
 }
 
@@ -65,6 +72,16 @@ pub struct PartitionReport {
     pub group: GroupReport,
     /// `None` if this node has no usable replica.
     pub records: Option<StoredRecords>,
+    /// The offsets that the archive has.
+    pub archived: Option<Range<Offset>>,
+}
+
+impl PartitionReport {
+    /// The offsets that come back from the archive, because no survivor has a replica.
+    pub fn restored(&self) -> Option<Range<Offset>> {
+        let is_lost = self.group.replicas.is_empty();
+        is_lost.then(|| self.archived.clone())?
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -97,13 +114,27 @@ impl Report {
         };
         let mut partitions = Vec::new();
         for topic in metadata.topics() {
-            let placements = (0..).zip(&topic.partitions);
-            partitions.extend(placements.map(|(index, placed)| PartitionReport {
-                topic: topic.name.clone(),
-                index: PartitionIndex::new(index),
-                group: report(placed),
-                records: (own.replicas.get(&placed.raft_group)).and_then(Replica::records),
-            }));
+            for (index, placed) in (0..).map(PartitionIndex::new).zip(&topic.partitions) {
+                let id = PartitionId {
+                    topic: topic.id,
+                    index,
+                };
+                let archived = own
+                    .archived
+                    .as_ref()
+                    .and_then(|point| point.partitions.get(&id));
+                let mut partition = PartitionReport {
+                    topic: topic.name.clone(),
+                    index,
+                    group: report(placed),
+                    records: (own.replicas.get(&placed.raft_group)).and_then(Replica::records),
+                    archived: archived.map(|records| records.start..records.end),
+                };
+                if partition.restored().is_some() {
+                    partition.group.loss = Loss::Tail;
+                }
+                partitions.push(partition);
+            }
         }
         let mut coordinators = Vec::new();
         for placed in metadata.coordinators() {
@@ -121,6 +152,7 @@ impl Report {
             _ => Vec::new(),
         };
         let unusable = own.unusable.iter().copied();
+        let location = &metadata.archive_info().start.location;
         Ok(Self {
             status: Status::Examined,
             node: own.node,
@@ -130,6 +162,8 @@ impl Report {
             coordinators,
             moved_offsets: named(&moved, &metadata).collect(),
             unknown_groups: (unusable.filter(|id| metadata.placement(*id).is_none())).collect(),
+            archive_location: (!location.is_empty()).then(|| location.clone()),
+            archived_point: own.archived.as_ref().map(|point| point.number),
             warnings: Vec::new(),
             survivors,
         })

@@ -10,6 +10,7 @@ use super::plan::{Continuation, Plan, log_id};
 use crate::codec::{encode_log_id, encode_vote, to_log_id, to_stored};
 use crate::log_store::{completion, wait};
 use crate::rows::{APPLIED, Image, REPLACEMENT, address_key, exclusion_key, parked_key};
+use crate::type_config::Command;
 use crate::type_config::{Entry, Payload, Vote};
 
 struct Rewriter<'a> {
@@ -62,11 +63,17 @@ impl Rewriter<'_> {
             return Ok(self.exclusion(id));
         }
         if log.bounds().last < Some(to_log_id(&how.entry)) {
-            let entry = Entry {
+            let membership = Entry {
                 log_id: how.entry,
                 payload: Payload::Membership(how.membership.clone()),
             };
-            durably(|done| log.append(vec![to_stored(&entry)], done)).await?;
+            let archived = how.archived.as_ref().map(|records| Entry {
+                log_id: log_id(self.term, how.entry.index + 1),
+                payload: Payload::Normal(Command(records.command())),
+            });
+            let entries = [membership].into_iter().chain(archived);
+            let entries = entries.map(|entry| to_stored(&entry)).collect();
+            durably(|done| log.append(entries, done)).await?;
         }
         Ok(admission(id))
     }
@@ -92,6 +99,8 @@ impl Rewriter<'_> {
 
     /// Stores a vote above the term of the new entries, in which no node leads.
     async fn vote(&self, id: RaftGroupId) -> io::Result<GroupLog> {
+        // A log with lost files is here only if the inventory has accepted it.
+        self.storage.accept_lost_segments(id);
         let log = self.storage.group(id).map_err(io::Error::other)?;
         let vote = encode_vote(&Vote::new(self.term + 1, self.node.get()));
         durably(|done| log.save_vote(vote, done)).await?;

@@ -19,7 +19,6 @@ use tokio::time::timeout;
 pub use self::coordinator::Coordinator;
 pub use self::metadata::Metadata;
 pub use self::moving::MoveStep;
-pub(crate) use self::removal::VOTERS_MIN;
 use crate::group::{ELECTION_USUAL, Group};
 use crate::partition::Partition;
 use crate::type_config::StoredMembership;

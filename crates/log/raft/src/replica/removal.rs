@@ -19,10 +19,8 @@ use openraft::ChangeMembers;
 
 use super::Replica;
 use crate::group::RemovalProgress;
+use crate::limits::VOTERS_MIN;
 use crate::type_config::StoredMembership;
-
-/// With fewer voters than this, the others cannot commit a membership without one of them.
-pub(crate) const VOTERS_MIN: usize = 3;
 
 impl Replica {
     /// Removes a replica from the membership.

@@ -1,5 +1,6 @@
 //! What a cluster knows about its archive, and cannot keep in it. From format level 3 on.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -7,6 +8,7 @@ use flotilla_types::TopicId;
 use minicbor::{Decode, Encode};
 
 use super::{FormatLevel, MetadataChange, MetadataOutcome, MetadataState};
+use super::{RepairCommand, Repairs, Topic};
 
 /// A leader that was replaced may still write one point, so the earlier writers are remembered.
 const WRITERS_MAX: usize = 8;
@@ -39,6 +41,21 @@ pub struct ArchiveInfo {
     /// The topics that accept no records, because their deletion waits for a point. `None` if there are none.
     #[n(8)]
     pub closed_topics: Option<BTreeSet<u64>>,
+    /// `None` if there are none. A cluster without an archive can have them too.
+    #[n(9)]
+    pub repairs: Option<Repairs>,
+    /// By topic, from [`Self::FACTORS_LEVEL`] on. `None` if there are none.
+    #[n(10)]
+    pub reduced_factors: Option<BTreeMap<u64, ReducedFactor>>,
+}
+
+/// The replication factor of a topic that a promotion has reduced, because the standby had too few nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReducedFactor {
+    #[n(0)]
+    pub from: u32,
+    #[n(1)]
+    pub to: u32,
 }
 
 /// What a promotion has found. It is stored when everything is loaded, before the archive is taken over.
@@ -187,11 +204,24 @@ pub enum ArchiveInfoCommand {
     CloseTopics(#[n(0)] Vec<u64>),
     #[n(10)]
     ReopenTopics(#[n(0)] Vec<u64>),
+    /// From [`Repairs::LEVEL`] on.
+    #[n(11)]
+    Repair(#[n(0)] RepairCommand),
 }
 
 impl ArchiveInfo {
     pub const LEVEL: FormatLevel = FormatLevel::new(3);
     pub const CLOSING_LEVEL: FormatLevel = FormatLevel::new(4);
+    pub const FACTORS_LEVEL: FormatLevel = FormatLevel::new(4);
+
+    /// The factor that a topic gets in a cluster with enough nodes. An operator's change since the promotion stands.
+    pub fn wanted_factor(&self, topic: &Topic) -> u32 {
+        let factors = self.reduced_factors.as_ref();
+        match factors.and_then(|factors| factors.get(&topic.id.get())) {
+            Some(reduced) if reduced.to == topic.replication_factor => reduced.from,
+            Some(_) | None => topic.replication_factor,
+        }
+    }
 
     pub fn is_closed(&self, topic: TopicId) -> bool {
         self.closed_topics
@@ -242,6 +272,9 @@ impl ArchiveInfo {
                 closed.retain(|topic| !topics.contains(topic));
                 self.closed_topics = (!closed.is_empty()).then_some(closed);
             }
+            ArchiveInfoCommand::Repair(command) => {
+                self.repairs.get_or_insert_default().apply(*command)
+            }
             ArchiveInfoCommand::ReportPromotion(report) => {
                 self.promotion_report = Some(report.clone());
             }
@@ -266,6 +299,14 @@ impl MetadataState {
         info.apply(command);
         info.loads
             .retain(|id| self.topic(TopicId::new(*id)).is_some());
+        if let Some(repairs) = &mut info.repairs {
+            repairs.retain(|id, node| {
+                let placed = self.partition(id);
+                placed.is_some_and(|placed| node.is_none_or(|node| placed.is_hosted_by(node)))
+            });
+        }
+        info.repairs
+            .take_if(|repairs| *repairs == Repairs::default());
         let change = (info != *self.archive_info).then_some(MetadataChange::ArchiveInfo);
         self.archive_info = Arc::new(info);
         (MetadataOutcome::DoneTogether, change)

@@ -24,6 +24,7 @@ mod outcome;
 mod placement;
 mod quotas;
 mod recovery;
+mod repairs;
 mod replicas;
 mod restore;
 mod staging;
@@ -60,6 +61,7 @@ pub use placement::{
 };
 pub use quotas::{OnBehalf, QuotaTable, QuotaUpdate};
 pub use recovery::Succession;
+pub use repairs::{DamagedReplica, GivenUpRecords, RepairCommand, Repairs};
 pub use replicas::{ChosenReplicas, NewFactor, ReplicaCommand, Zone, Zones};
 pub use restore::{
     OWN_TOPICS, Restore, RestoreCommand, RestorePlan, RestoreScope, RestoreSource, RestoredTopic,

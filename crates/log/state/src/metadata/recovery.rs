@@ -15,6 +15,8 @@ use crate::recovery::{Recovery, jump};
 /// The differences between a cluster and the one that its survivors form.
 #[derive(Clone, Debug)]
 pub struct Succession {
+    /// The topics whose records are to come back from the archive to the disks.
+    pub loads: Vec<TopicId>,
     pub recovery: Recovery,
     pub founding: FoundingId,
     /// The latest start of each survivor. The metadata may not contain it yet.
@@ -62,6 +64,13 @@ impl MetadataState {
                 placed.moving_to = None;
             }
         }
+        let info = Arc::make_mut(&mut self.archive_info);
+        // Offsets and indexes are assigned again. Readers and the scrub find the damage that is left.
+        info.repairs = None;
+        info.loads
+            .extend(succession.loads.iter().map(|topic| topic.get()));
+        info.loads.sort_unstable();
+        info.loads.dedup();
         self.skip_unknown_ids(succession.recovery.number);
         for earlier in &mut self.recoveries {
             let partitions = &mut Arc::make_mut(earlier).partitions;

@@ -87,6 +87,13 @@ impl PartitionState {
         self.open.map_or(0, |open| open.bytes)
     }
 
+    /// Whether this entry is after the last checkpoint.
+    pub fn is_in_open_interval(&self, index: LogIndex) -> bool {
+        self.checkpoints
+            .back()
+            .is_none_or(|last| last.index < index)
+    }
+
     /// An estimate of the deleted bytes that stay on the disks, because their interval also has later records.
     pub fn deleted_bytes(&self) -> u64 {
         let purgeable = self

@@ -1,15 +1,19 @@
 //! Records which groups have damaged or missing stored entries, and notifies listeners.
 //!
-//! Such damage affects one replica. The node continues, and the group is parked and rebuilt from the other
-//! replicas. Damage to the journal affects all groups and is reported to the [`FailureLatch`](crate::health::failure::FailureLatch).
+//! Such damage affects one replica. The node continues, and the damage is known until the group is reset or removed, or the
+//! entries are purged. Damage to the journal affects all groups and is reported to the [`FailureLatch`](crate::health::failure::FailureLatch).
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
-use flotilla_types::{ErrorChain, RaftGroupId};
+use flotilla_types::{ErrorChain, LogIndex, RaftGroupId};
 use parking_lot::Mutex;
 
 use crate::error::StorageError;
+
+/// Number of examined ranges that are remembered for one group.
+const RANGES_MAX: usize = 64;
 
 /// Called with a damaged group and the error.
 pub type DamageListener = Box<dyn Fn(RaftGroupId, &StorageError) + Send + Sync>;
@@ -23,9 +27,18 @@ pub(crate) struct Damage {
 
 #[derive(Default)]
 struct State {
-    damaged: BTreeMap<RaftGroupId, StorageError>,
+    damaged: BTreeMap<RaftGroupId, DamagedGroup>,
     listeners: Vec<Arc<DamageListener>>,
     found_count: u64,
+}
+
+#[derive(Clone)]
+struct DamagedGroup {
+    first_error: StorageError,
+    /// The last entry that is known to be damaged.
+    last: LogIndex,
+    /// The entries before and after each of these ranges can be read.
+    ranges: Vec<Range<LogIndex>>,
 }
 
 /// The listeners that must be called. No lock may be held during the calls.
@@ -34,18 +47,67 @@ pub(crate) struct Alarm(Vec<Arc<DamageListener>>);
 
 impl Damage {
     /// Records damage. The result is empty if the damage of the group is already known.
-    pub(crate) fn note(&self, group: RaftGroupId, error: &StorageError) -> Alarm {
+    pub(crate) fn note(&self, group: RaftGroupId, index: LogIndex, error: &StorageError) -> Alarm {
         let mut state = self.state.lock();
-        if state.damaged.contains_key(&group) {
+        if let Some(known) = state.damaged.get_mut(&group) {
+            known.last = known.last.max(index);
             return Alarm(Vec::new());
         }
-        tracing::error!(%group, error = %ErrorChain(error), "stored entries are damaged; this replica must be rebuilt");
-        state.damaged.insert(group, error.clone());
+        tracing::error!(%group, error = %ErrorChain(error), "stored entries are damaged; this replica must be rebuilt or repaired");
+        let damaged = DamagedGroup {
+            first_error: error.clone(),
+            last: index,
+            ranges: Vec::new(),
+        };
+        state.damaged.insert(group, damaged);
         state.found_count += 1;
         Alarm(state.listeners.clone())
     }
 
-    /// Called when the group was reset. Its damaged data has been deleted.
+    /// Remembers the extent of damage that was noted before.
+    pub(crate) fn note_range(&self, group: RaftGroupId, range: Range<LogIndex>) {
+        if let Some(known) = self.state.lock().damaged.get_mut(&group) {
+            known.last = known.last.max(LogIndex::new(range.end.get() - 1));
+            known.ranges.truncate(RANGES_MAX - 1);
+            known.ranges.insert(0, range);
+        }
+    }
+
+    pub(crate) fn range_with(
+        &self,
+        group: RaftGroupId,
+        index: LogIndex,
+    ) -> Option<Range<LogIndex>> {
+        let state = self.state.lock();
+        let mut ranges = state.damaged.get(&group)?.ranges.iter();
+        ranges.find(|range| range.contains(&index)).cloned()
+    }
+
+    /// The last entry of each examined range.
+    pub(crate) fn range_ends(&self, group: RaftGroupId) -> Vec<LogIndex> {
+        let state = self.state.lock();
+        let ranges = state
+            .damaged
+            .get(&group)
+            .map_or(&[][..], |known| &known.ranges);
+        ranges
+            .iter()
+            .map(|range| LogIndex::new(range.end.get() - 1))
+            .collect()
+    }
+
+    /// The last damaged entry of a log that begins at `start`. Damage that is entirely before it is forgotten.
+    pub(crate) fn last_from(&self, group: RaftGroupId, start: LogIndex) -> Option<LogIndex> {
+        let mut state = self.state.lock();
+        let last = state.damaged.get(&group)?.last;
+        if last < start {
+            state.damaged.remove(&group);
+            return None;
+        }
+        Some(last)
+    }
+
+    /// Called when the group was reset or removed. Its damaged data has been deleted.
     pub(crate) fn forget(&self, group: RaftGroupId) {
         self.state.lock().damaged.remove(&group);
     }
@@ -67,8 +129,8 @@ impl Damage {
             state.listeners.push(Arc::clone(&listener));
             state.damaged.clone()
         };
-        for (group, error) in known {
-            listener(group, &error);
+        for (group, damaged) in known {
+            listener(group, &damaged.first_error);
         }
     }
 }
@@ -96,7 +158,8 @@ mod tests {
 
     fn note(damage: &Damage, group: u32, index: u64) {
         let (group, error) = missing(group, index);
-        damage.note(group, &error).raise(group, &error);
+        let alarm = damage.note(group, LogIndex::new(index), &error);
+        alarm.raise(group, &error);
     }
 
     fn listener(heard: &Heard) -> DamageListener {
@@ -108,6 +171,18 @@ mod tests {
             assert_eq!(id, *group);
             heard.lock().push((group.get(), index.get()));
         })
+    }
+
+    #[test]
+    fn damage_ends_when_its_last_entry_is_purged() {
+        let damage = Damage::default();
+        let group = RaftGroupId::new(7);
+        note(&damage, 7, 10);
+        damage.note_range(group, LogIndex::new(8)..LogIndex::new(13));
+        let last_from = |start| damage.last_from(group, LogIndex::new(start));
+        assert_eq!(last_from(12), Some(LogIndex::new(12)));
+        assert_eq!(last_from(13), None);
+        assert_eq!(damage.groups(), []);
     }
 
     #[test]

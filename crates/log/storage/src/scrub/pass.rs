@@ -121,10 +121,8 @@ fn read_chunk(engine: &Engine, unread: &mut UnreadEntries) -> Result<Option<u64>
     let first = range.start;
     let entries = match read::read(engine, &log, range, Amount::AtMost(CHUNK_BYTES)) {
         Ok(entries) => entries,
-        // The damage is already reported. The whole replica is rebuilt, so the rest of it need not be read.
-        Err(StorageError::DamagedEntry { .. } | StorageError::MissingEntry { .. }) => {
-            return Ok(None);
-        }
+        // The damage is already reported. The whole replica is rebuilt or rewritten, so the rest of it need not be read.
+        Err(error) if error.damaged_entry().is_some() => return Ok(None),
         Err(error) => return Err(error),
     };
     // There is no entry if the first one has just been purged. The later ones must still be read.

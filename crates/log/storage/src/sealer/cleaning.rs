@@ -55,6 +55,7 @@ fn drop_removed(engine: &Engine, id: RaftGroupId) -> Result<Vec<Piece>, StorageE
     let pieces = log.map_or_else(Vec::new, |log| log.forget_all());
     engine.catalog.lock().abandon(&pieces, engine.clock.now());
     engine.journal.forget_removed(id);
+    engine.damage.forget(id);
     Ok(pieces)
 }
 

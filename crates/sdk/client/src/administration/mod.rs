@@ -4,7 +4,7 @@ mod access;
 mod archive;
 pub(crate) mod cluster;
 mod compaction;
-mod connectors;
+pub(crate) mod connectors;
 mod first_record;
 mod group_lag;
 mod groups;
@@ -23,7 +23,7 @@ mod subscription_backlog;
 mod subscription_outcomes;
 mod subscription_results;
 mod subscription_state;
-mod subscriptions;
+pub(crate) mod subscriptions;
 pub(crate) mod topics;
 mod transactions;
 mod verifications;
@@ -35,7 +35,9 @@ use std::time::Duration;
 pub use access::{
     AccessAnswer, AccessQuestion, ChangedRules, KeySummary, TokenExplanation, TokenFinding,
 };
-pub use archive::{ArchiveDescription, ArchiveRole, ArchiveState, ArchivedPartition};
+pub use archive::{
+    ArchiveDescription, ArchiveRole, ArchiveState, ArchivedPartition, KnownStandby, UnloadedTopic,
+};
 pub use cluster::KafkaNode;
 pub(crate) use cluster::Scope;
 pub use cluster::{

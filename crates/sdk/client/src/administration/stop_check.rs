@@ -7,7 +7,7 @@ use flotilla_protocol::ApiError;
 use flotilla_types::{ErrorCode, NodeId};
 use futures::future::BoxFuture;
 
-use super::{Admin, GroupReplication, ReplicaLag, ReplicaState, Replication};
+use super::{Admin, GroupReplication, NodeCondition, ReplicaLag, ReplicaState, Replication};
 use crate::ClientError;
 
 /// After the stop, writes wait until the remaining voters have caught up. So they may lag less than a healthy replica.
@@ -20,7 +20,7 @@ const REPLICAS_MIN: usize = 3;
 #[non_exhaustive]
 pub struct StopCheck {
     pub node: NodeId,
-    /// Empty if the node can be stopped. Those that waiting does not remove come first.
+    /// Empty if the node can be stopped. Those about replicas come first, and among them those that waiting does not remove.
     pub obstacles: Vec<StopObstacle>,
 }
 
@@ -30,7 +30,7 @@ pub struct StopCheck {
 pub struct StopObstacle {
     pub kind: StopObstacleKind,
     pub reason: String,
-    /// The partitions and other groups that it concerns, such as `orders/0`, `coordinator 3` or `metadata`.
+    /// What it concerns, such as `orders/0`, `coordinator 3`, `metadata` or `subscription billing`.
     pub groups: Vec<String>,
 }
 
@@ -45,11 +45,15 @@ pub enum StopObstacleKind {
     ChangingVoters,
     /// The other voters that are connected and current are no majority.
     NoMajority,
+    /// Another node lacks a secret, a certificate or an allowed network for what this one does.
+    CannotTakeOver,
+    /// Another node has not checked that yet.
+    TakeoverUnchecked,
 }
 
 impl Admin {
-    /// Checks whether every group in which the node votes keeps a majority of connected and current voters without it. What is
-    /// unknown is an obstacle. The result holds for now, and for one node at a time.
+    /// Checks whether every group in which the node votes keeps a majority of connected and current voters without it, and
+    /// whether the other nodes could take over its subscriptions, connectors and clients. What is unknown is an obstacle. The result holds for now, and for one node at a time.
     pub async fn check_stop(&self, node: NodeId) -> Result<StopCheck, ClientError> {
         self.check_stop_boxed(node).await
     }
@@ -79,6 +83,12 @@ impl Admin {
                     format!("there is no node {node}: `flotilla cluster status` lists the nodes");
                 return Err(ApiError::new(ErrorCode::UnknownNode, message).into());
             }
+            if cluster.is_alive(node) {
+                let conditions = self.list_node_conditions().await?;
+                check
+                    .obstacles
+                    .extend(takeover_obstacles(node, &conditions));
+            }
             Ok(check)
         })
     }
@@ -94,6 +104,18 @@ impl StopCheck {
     pub fn allowing_unreplicated(mut self) -> Self {
         self.obstacles
             .retain(|one| one.kind != StopObstacleKind::TooFewReplicas);
+        self
+    }
+
+    /// Accepts that other nodes lack what they need to take over.
+    #[must_use]
+    pub fn allowing_unprepared(mut self) -> Self {
+        self.obstacles.retain(|one| {
+            !matches!(
+                one.kind,
+                StopObstacleKind::CannotTakeOver | StopObstacleKind::TakeoverUnchecked
+            )
+        });
         self
     }
 
@@ -114,16 +136,9 @@ impl StopCheck {
                     .push(group.subject.to_string());
             }
         }
-        let obstacles = found
-            .into_iter()
-            .map(|((kind, reason), groups)| StopObstacle {
-                kind,
-                reason,
-                groups,
-            });
         Self {
             node,
-            obstacles: obstacles.collect(),
+            obstacles: obstacles_of(found),
         }
     }
 }
@@ -131,7 +146,10 @@ impl StopCheck {
 impl StopObstacleKind {
     /// Whether it stays until an operator acts.
     pub const fn is_lasting(self) -> bool {
-        matches!(self, Self::EarlierRelease | Self::TooFewReplicas)
+        matches!(
+            self,
+            Self::EarlierRelease | Self::TooFewReplicas | Self::CannotTakeOver
+        )
     }
 
     pub const fn as_str(self) -> &'static str {
@@ -141,8 +159,53 @@ impl StopObstacleKind {
             Self::NoLeader => "no-leader",
             Self::ChangingVoters => "changing-voters",
             Self::NoMajority => "no-majority",
+            Self::CannotTakeOver => "cannot-take-over",
+            Self::TakeoverUnchecked => "takeover-unchecked",
         }
     }
+}
+
+/// Any other node may get the work. What the stopping node cannot do either does not get worse.
+fn takeover_obstacles(node: NodeId, conditions: &[NodeCondition]) -> Vec<StopObstacle> {
+    let is_lacking = |condition: &&NodeCondition| condition.kind == "cannot-take-over";
+    // Each node has its own addresses.
+    let same_for_all = |subject: &str| match subject.split_once(' ') {
+        Some(("address", _)) => "address".to_owned(),
+        Some(_) | None => subject.to_owned(),
+    };
+    let own = conditions.iter().filter(|condition| condition.node == node);
+    let own: Vec<_> = own
+        .filter(is_lacking)
+        // These stand for work that is not named.
+        .filter(|own| !["hidden work", "other work"].contains(&own.subject.as_str()))
+        .map(|own| same_for_all(&own.subject))
+        .collect();
+    let mut found: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for condition in conditions.iter().filter(|condition| condition.node != node) {
+        let NodeCondition {
+            subject, message, ..
+        } = condition;
+        if is_lacking(&condition) && !own.contains(&same_for_all(subject)) {
+            let reason = format!("node {} cannot take over ({message})", condition.node);
+            let key = (StopObstacleKind::CannotTakeOver, reason);
+            found.entry(key).or_default().push(subject.clone());
+        } else if condition.kind == "takeover-unchecked" && subject.is_empty() {
+            let reason = format!("node {}: {message}", condition.node);
+            found
+                .entry((StopObstacleKind::TakeoverUnchecked, reason))
+                .or_default();
+        }
+    }
+    obstacles_of(found)
+}
+
+fn obstacles_of(found: BTreeMap<(StopObstacleKind, String), Vec<String>>) -> Vec<StopObstacle> {
+    let obstacle = |((kind, reason), groups)| StopObstacle {
+        kind,
+        reason,
+        groups,
+    };
+    found.into_iter().map(obstacle).collect()
 }
 
 fn obstacle(node: NodeId, group: &GroupReplication) -> Option<(StopObstacleKind, String)> {
@@ -199,4 +262,41 @@ fn cause(replica: &ReplicaLag) -> String {
         ReplicaState::Unknown => "has not responded to the leader yet",
     };
     format!("the replica on node {} {state}", replica.node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn obstacles(lacking: &[(u64, &str)]) -> Vec<String> {
+        let condition = |(node, subject): &(u64, &str)| NodeCondition {
+            node: NodeId::new(*node),
+            kind: "cannot-take-over".to_owned(),
+            subject: (*subject).to_owned(),
+            message: String::new(),
+        };
+        let conditions: Vec<_> = lacking.iter().map(condition).collect();
+        let obstacles = takeover_obstacles(NodeId::new(1), &conditions);
+        obstacles.into_iter().flat_map(|one| one.groups).collect()
+    }
+
+    #[test]
+    fn what_the_stopping_node_lacks_too_is_no_obstacle() {
+        let lacking = [
+            (1, "subscription a"),
+            (1, "address one"),
+            (2, "subscription a"),
+            (2, "address two"),
+            (2, "subscription b"),
+        ];
+        assert_eq!(obstacles(&lacking), ["subscription b"]);
+    }
+
+    #[test]
+    fn unnamed_work_may_differ_between_nodes() {
+        assert_eq!(
+            obstacles(&[(1, "hidden work"), (2, "hidden work")]),
+            ["hidden work"]
+        );
+    }
 }

@@ -345,7 +345,9 @@ fn read_response(
     read_owned(subscription.ok_or_else(|| ClientError::missing("the subscription"))?)
 }
 
-fn read_owned(mut subscription: v1::PushSubscription) -> Result<DetailedSubscription, ClientError> {
+pub(crate) fn read_owned(
+    mut subscription: v1::PushSubscription,
+) -> Result<DetailedSubscription, ClientError> {
     Ok(Owned {
         owner: WorkOwner::read(subscription.owner.take(), &subscription.creator),
         details: read_details(&subscription),

@@ -57,6 +57,20 @@ pub async fn watch_owned_subscriptions(
         .await
 }
 
+/// One element of the result of [`watch_owned_connectors`], from its message.
+pub fn read_owned_connector(
+    connector: v1::Connector,
+) -> Result<Owned<ConnectorDescription, ConnectorDetails>, ClientError> {
+    crate::administration::connectors::read_owned(connector)
+}
+
+/// One element of the result of [`watch_owned_subscriptions`], from its message.
+pub fn read_owned_subscription(
+    subscription: v1::PushSubscription,
+) -> Result<DetailedSubscription, ClientError> {
+    crate::administration::subscriptions::read_owned(subscription)
+}
+
 /// Like [`Admin::history`], with only the series that the caller of `viewer` may describe.
 pub async fn history_for(
     admin: &Admin,

@@ -6,9 +6,9 @@ use std::time::Duration;
 pub use flotilla_protocol::v1::{
     ArchiveAction, BeginRestoreRequest, BeginRestoreResponse, CancelRestoreRequest,
     ControlArchiveRequest, Cut, DescribeRestoreRequest, DescribeTakeoverRequest,
-    FinishRestoreRequest, LoadCoordinatorRequest, LoadMetadataRequest, LoadPartitionRequest,
-    PartitionCut, PromoteStandbyRequest, ReadStoredRequest, ReadStoredResponse, RestoreScope,
-    RestoreStepResponse, RestoredTopic, TakeCutRequest, TopicCut,
+    FinishRestoreRequest, GiveUpRecordsRequest, LoadCoordinatorRequest, LoadMetadataRequest,
+    LoadPartitionRequest, PartitionCut, PromoteStandbyRequest, ReadStoredRequest,
+    ReadStoredResponse, RestoreScope, RestoreStepResponse, RestoredTopic, TakeCutRequest, TopicCut,
 };
 use flotilla_protocol::{ApiError, Rpc, WireMessage};
 pub use flotilla_protocol::{SCHEDULED_ID_HEADER, schedule_dead_letter_topic, scheduled_topic};

@@ -18,7 +18,8 @@ use flotilla_types::{PartitionIndex, TopicId, TopicName};
 pub use self::admin::{
     NearReplicas, committed_offsets, describe_topic_with_keys, find_near_replicas, history_for,
     list_append_times, list_kafka_nodes_with_zones, list_lagging_replicas,
-    list_topics_with_internal, may, watch_owned_connectors, watch_owned_subscriptions,
+    list_topics_with_internal, may, read_owned_connector, read_owned_subscription,
+    watch_owned_connectors, watch_owned_subscriptions,
 };
 use crate::admin::{
     ClusterDescription, ConnectorDetails, ConnectorOffset, ConnectorState, DeliveryTrace,

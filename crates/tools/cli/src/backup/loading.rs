@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use flotilla_archive::add_damage;
 use flotilla_archive::{
     ArchiveStore, Damage, Load, Point, SavedTopic, describe_damage, image_parts, load_topics,
 };
@@ -103,6 +104,9 @@ impl flotilla_archive::Target for Loader<'_, '_> {
     }
 
     fn skip(&self, damage: Damage) -> bool {
+        if let Ok(mut progress) = self.progress.lock() {
+            add_damage(&mut progress.damage, damage.clone());
+        }
         if self.skips_damage
             && let Ok(mut progress) = self.progress.lock()
         {

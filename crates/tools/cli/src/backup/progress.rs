@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::time::Instant;
 
+use flotilla_archive::Damage;
 use flotilla_client::TopicName;
 use serde::{Deserialize, Serialize};
 
@@ -53,6 +54,8 @@ pub(super) struct Progress<'a> {
     pub(super) records: u64,
     shown_at: Instant,
     pub(super) gaps: Gaps,
+    /// What a restore could not read from the archive.
+    pub(super) damage: Vec<Damage>,
 }
 
 impl<'a> Progress<'a> {
@@ -63,6 +66,7 @@ impl<'a> Progress<'a> {
             records: 0,
             shown_at: Instant::now(),
             gaps: Gaps::default(),
+            damage: Vec::new(),
         }
     }
 

@@ -9,6 +9,7 @@ use flotilla_archive::{
     ArchiveLocation, ArchiveStore, Point, find_absent, image_parts, points, read_blob,
     restored_topic,
 };
+use flotilla_archive::{Damage, ReaderReport, reports};
 use flotilla_client::admin::ArchiveState;
 use flotilla_client::internal::backups::{
     Backups, BeginRestoreRequest, CancelRestoreRequest, DescribeRestoreRequest,
@@ -145,7 +146,9 @@ async fn restore(
     let mut progress = Progress::new(context.output);
     progress.gaps.unread.clone_from(&point.missing);
     progress.gaps.limit_to(&args.topics);
-    if let Err(error) = restore.run(global, &mut progress).await {
+    let result = restore.run(global, &mut progress).await;
+    report_damage(store, point, &mut progress).await;
+    if let Err(error) = result {
         let has_absent = matches!(error, CommandError::Check { .. })
             && store.awaited_failure().is_none()
             && find_absent(store, point)
@@ -169,6 +172,23 @@ async fn restore(
         if args.check { "checked" } else { "restored" },
         global.output,
     )
+}
+
+/// Tells the cluster that writes the archive, so that it copies the records again. Only from format level 4 on does it read that.
+async fn report_damage(store: &ArchiveStore, point: &Point, progress: &mut Progress<'_>) {
+    if progress.damage.is_empty() || point.protection.is_none() {
+        return;
+    }
+    let report = ReaderReport {
+        damage: std::mem::take(&mut progress.damage),
+        ..ReaderReport::default()
+    };
+    match reports::write(&store.with_patience(Duration::ZERO), &report).await {
+        Ok(()) => progress.output.note("the damage is reported: if the cluster of this archive runs, it copies again what its disks have"),
+        Err(error) => progress.output.note(format_args!(
+            "run `flotilla archive check` on the cluster of this archive, because the damage cannot be reported: {error}"
+        )),
+    }
 }
 
 /// The ID and the point of an unfinished restore with the same arguments.
@@ -282,7 +302,14 @@ impl Restore<'_> {
         progress: &mut Progress<'_>,
     ) -> Result<(), CommandError> {
         let metadata =
-            read_blob(self.store, &self.point.metadata.clone().unwrap_or_default()).await?;
+            read_blob(self.store, &self.point.metadata.clone().unwrap_or_default()).await;
+        let metadata = metadata.inspect_err(|error| {
+            progress.damage.extend(error.lost_key().map(|key| Damage {
+                key: key.to_owned(),
+                problem: error.to_string(),
+                ..Damage::default()
+            }));
+        })?;
         if self.args.check {
             let loader = Loader {
                 store: self.store,

@@ -30,6 +30,9 @@ pub struct CanStopArgs {
     /// Accept that partitions with one or two replicas are unavailable while the node is stopped
     #[arg(long)]
     allow_unreplicated: bool,
+    /// Accept that other nodes lack secrets, certificates or allowed networks for its subscriptions, connectors or clients
+    #[arg(long)]
+    allow_unprepared: bool,
 }
 
 pub(super) async fn run(
@@ -40,12 +43,14 @@ pub(super) async fn run(
 ) -> Result<Exit, CommandError> {
     let (node, check) = (args.node, last_check(&args, admin, output).await?);
     let can_stop = check.can_stop();
-    if check
-        .obstacles
-        .iter()
-        .any(|one| one.kind == StopObstacleKind::TooFewReplicas)
-    {
+    let has = |kind| check.obstacles.iter().any(|one| one.kind == kind);
+    if has(StopObstacleKind::TooFewReplicas) {
         output.note("--allow-unreplicated accepts that groups with fewer than three replicas are unavailable");
+    }
+    if has(StopObstacleKind::CannotTakeOver) {
+        output.note(
+            "--allow-unprepared accepts that this may fail on the nodes that cannot take over",
+        );
     }
     match format {
         OutputFormat::Json => output.json(&StopCheckBody::from(check))?,
@@ -77,6 +82,9 @@ async fn last_check(
             check.map_err(CommandError::cluster(format!("check node {}", args.node)))?;
         if args.allow_unreplicated {
             check = check.allowing_unreplicated();
+        }
+        if args.allow_unprepared {
+            check = check.allowing_unprepared();
         }
         let may_wait = args.wait && started.elapsed() < args.wait_max;
         let Some(obstacle) = check

@@ -13,7 +13,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use flotilla_client::admin::ReplicaGoal;
 use flotilla_client::{Client, NodeId, PartitionIndex, PlacementGoal, TopicName};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::context::Context;
 use crate::error::CommandError;
@@ -30,6 +30,8 @@ pub(crate) use placement::{ChangeArgs, change};
 /// A leader of an earlier release tells only the lag of this instant, so a check looks this many times.
 const EARLIER_RELEASE_SAMPLES: u32 = 10;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+/// The status is shown without the role after this time.
+const ROLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
@@ -165,6 +167,14 @@ async fn status(
         }
         let zones = admin.list_zones().await;
         status.zones = zones.map_err(CommandError::cluster("read the zones of the nodes"))?;
+        if cluster.metadata_leader.is_some() {
+            match timeout(ROLE_TIMEOUT, admin.describe_archive(None)).await {
+                Ok(Ok(archive)) => status.role = archive.role,
+                Ok(Err(_)) | Err(_) => {
+                    output.note("the role is unknown: see `flotilla archive status`")
+                }
+            }
+        }
         render::status(&status, format, output)?;
         let (subject, problems) = match args.node {
             Some(node) => (format!("node {node}"), status.problems_of(node)),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_api_json::{MoveBody, ReplicaBody};
+use flotilla_client::admin::ArchiveRole;
 use flotilla_client::admin::{ReplicaLag, ReplicatedGroup, Replication};
 use flotilla_client::{NodeDescription, NodeHoldings, NodeId, PartitionDescription};
 use serde::Serialize;
@@ -17,6 +18,7 @@ use crate::output::{OutputFormat, Table};
 struct StatusJson<'a> {
     cluster_id: String,
     answered_by: u64,
+    role: Option<&'static str>,
     is_well: bool,
     metadata_leader: Option<u64>,
     nodes: Vec<NodeJson<'a>>,
@@ -101,6 +103,9 @@ fn write_tables(status: &Status<'_>, output: &mut Output) -> Result<(), CommandE
     match cluster.metadata_leader {
         Some(leader) => output.line(format_args!("node {} leads the metadata", leader.node))?,
         None => output.line("the metadata has no leader")?,
+    }
+    if let Some(role) = status.role {
+        output.line(format_args!("role: {}", role.as_str()))?;
     }
     if status.is_view_of_minority() {
         output.line(format_args!(
@@ -246,6 +251,7 @@ fn status_json<'a>(status: &'a Status<'a>) -> StatusJson<'a> {
     StatusJson {
         cluster_id: cluster.cluster_id.to_string(),
         answered_by: cluster.answered_by.get(),
+        role: status.role.map(ArchiveRole::as_str),
         is_well: status.is_well(),
         metadata_leader: cluster.metadata_leader.map(|leader| leader.node.get()),
         nodes: nodes

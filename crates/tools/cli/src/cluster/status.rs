@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_client::admin::{GroupReplication, ReplicaLag, ReplicaState, Replication};
+use flotilla_client::admin::{
+    ArchiveRole, GroupReplication, ReplicaLag, ReplicaState, Replication,
+};
 use flotilla_client::{ClusterDescription, NodeDuty, NodeId, PartitionDescription};
 
 /// The load of all nodes, and the partitions that need attention.
@@ -12,6 +14,8 @@ pub(super) struct Status<'a> {
     pub(super) nodes: Vec<NodeLoad>,
     /// Nodes without a zone are absent.
     pub(super) zones: BTreeMap<NodeId, String>,
+    /// `None` without an archive, and if the leader of the metadata does not respond.
+    pub(super) role: Option<ArchiveRole>,
     pub(super) leaderless: Vec<&'a PartitionDescription>,
     pub(super) under_replicated: Vec<UnderReplicated<'a>>,
     /// The coordinators and the metadata, if they have no leader or replicas that lag.
@@ -59,6 +63,7 @@ impl<'a> Status<'a> {
                 .map(|node| load(cluster, node.id))
                 .collect(),
             zones: BTreeMap::new(),
+            role: None,
             leaderless,
             under_replicated,
             internal,

@@ -2,6 +2,7 @@
 
 use std::fs::{DirBuilder, File};
 use std::io::{BufWriter, Write};
+use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -88,6 +89,15 @@ pub(super) async fn run(args: LostRecordsArgs, context: Context<'_>) -> Result<E
             ));
             exit = Exit::Partial;
         }
+        for (index, offsets) in deleted_since(&topic.partitions, kept) {
+            output.note(format_args!(
+                "warning: the successor lacks offsets {} to {} of partition {}/{index}, which have expired or were deleted here",
+                offsets.start,
+                offsets.end - 1,
+                topic.name
+            ));
+            exit = Exit::Partial;
+        }
         let [lost, scheduled] =
             save_topic(&backups, topic, kept, schedule, &args.directory).await?;
         files.extend(lost.finish()?);
@@ -138,6 +148,21 @@ fn lacks_leader(topic: &TopicCut) -> bool {
     partitions.any(|partition| partition.is_unavailable)
 }
 
+/// The offset from which the successor may lack records.
+fn first_lost(kept: &PartitionCut) -> u64 {
+    let open = kept.open_transactions.values().copied();
+    open.fold(kept.end_offset, u64::min)
+}
+
+/// By partition: the offsets after the point of the takeover that this cluster no longer has either.
+fn deleted_since(own: &[PartitionCut], kept: &[PartitionCut]) -> Vec<(usize, Range<u64>)> {
+    let deleted = own.iter().enumerate().map(|(index, own)| {
+        let start = kept.get(index).map_or(0, |kept| kept.end_offset);
+        (index, start..own.log_start)
+    });
+    deleted.filter(|(_, offsets)| !offsets.is_empty()).collect()
+}
+
 fn end_sum(partitions: &[PartitionCut]) -> u64 {
     partitions
         .iter()
@@ -164,18 +189,14 @@ async fn save_topic(
         });
     for (index, own) in (0..).zip(&topic.partitions) {
         let kept = kept.get(index as usize).cloned().unwrap_or_default();
-        let first_lost = kept
-            .open_transactions
-            .values()
-            .copied()
-            .fold(kept.end_offset, u64::min);
         let mut request = ReadStoredRequest {
             topic_id: topic.id,
             partition: index,
-            offset: first_lost.max(own.log_start),
+            offset: first_lost(&kept).max(own.log_start),
             end_offset: own.end_offset,
             applied: own.applied,
             open_transactions: own.open_transactions.clone(),
+            is_for_repair: false,
         };
         while request.offset < own.end_offset {
             let read = backups.call(&request).await;

@@ -4,6 +4,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use flotilla_client::{NodeId, Offset, PartitionIndex, TopicName};
 use flotilla_config::TopicProfile;
 
+use super::give_up::GiveUpArgs;
 use crate::cluster::ChangeArgs;
 use crate::prompt::Confirmation;
 use crate::values::{KeyValue, parse_key_value, parse_node, parse_partition};
@@ -29,6 +30,8 @@ pub enum TopicCommand {
     ///
     /// On a terminal, the command asks for confirmation.
     DeleteRecords(DeleteRecordsArgs),
+    /// Give up damaged records that have no intact copy, so that consumers go on after them
+    GiveUp(GiveUpArgs),
 }
 
 #[derive(Args, Clone, Debug)]

@@ -44,7 +44,7 @@ mod written;
 #[cfg(test)]
 mod config_test;
 
-pub(crate) use address::HostPort;
+pub(crate) use address::{HostPort, PartialAddress};
 pub(crate) use error::ConfigError;
 pub(crate) use listen::ListenConfig;
 pub(crate) use memory::MemoryConfig;

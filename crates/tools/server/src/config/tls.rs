@@ -46,6 +46,11 @@ impl TlsConfig {
         self.files.is_some() && self.clients != ClientCertificates::Off
     }
 
+    /// `None` without TLS.
+    pub(crate) fn client_certificates(&self) -> Option<ClientCertificates> {
+        self.is_on().then_some(self.clients)
+    }
+
     pub(crate) fn is_on(&self) -> bool {
         self.files.is_some()
     }

@@ -30,6 +30,7 @@ mod running;
 mod status;
 mod stop_signals;
 mod survivors;
+mod takeover;
 
 pub(crate) use error::NodeError;
 pub(crate) use open_files::raise_limit as raise_open_file_limit;
@@ -63,6 +64,7 @@ use restarts::restart_after_panics;
 use running::{GrpcPorts, RunningNode, security};
 use status::Status;
 use stop_signals::Audience;
+use takeover::Advertised;
 
 /// Runs a node until a stop signal or a failure.
 pub(crate) async fn run(
@@ -117,6 +119,7 @@ pub(crate) async fn run(
         config,
         callers.clone(),
         &node,
+        Advertised::of(config, keyring),
         observation.monitor,
         serving.clone(),
     );
@@ -271,6 +274,7 @@ fn start_internal_clients(
     config: &ServerConfig,
     callers: Callers,
     node: &RunningNode,
+    advertised: Advertised,
     monitor: Arc<Monitor>,
     stop: CancellationToken,
 ) -> JoinHandle<()> {
@@ -293,7 +297,7 @@ fn start_internal_clients(
         reserve_bytes: config.storage.disk_reserve_bytes,
     };
     tokio::spawn(essential(run_internal_clients(
-        callers, broker, push, scratch, monitor, stop,
+        callers, broker, push, scratch, advertised, monitor, stop,
     )))
 }
 
@@ -304,6 +308,7 @@ async fn run_internal_clients(
     broker: Broker,
     push: PushConfig,
     scratch: Scratch,
+    advertised: Advertised,
     monitor: Arc<Monitor>,
     stop: CancellationToken,
 ) {
@@ -333,6 +338,8 @@ async fn run_internal_clients(
             secret_keys: push.secret_keys.clone(),
             scratch,
         };
+        let checker = takeover::checker(advertised, client.clone(), push.clone(), capture.clone());
+        broker.check_takeover_with(checker);
         let workers = |stop: CancellationToken| {
             let client = &client;
             let capture = &capture;

@@ -91,10 +91,14 @@ impl RunningNode {
             clock: Arc::new(SystemClock),
         };
         let broker = Broker::start(
-            broker_config(config, archive, outbound.clone(), tracer.clone()),
+            BrokerConfig {
+                tls: config.tls.client_certificates(),
+                ..broker_config(config, archive, outbound.clone(), tracer.clone())
+            },
             parts,
             CancellationToken::new(),
         )?;
+        broker.look_for_successor().await;
         Ok(Self {
             data_dir: config.storage.data_dir.clone(),
             peer_port: GrpcPort::open(
@@ -150,6 +154,7 @@ impl RunningNode {
             lagging: self.broker.lagging_replicas(),
             clock: Box::new(self.broker.clock()),
             is_standby: Box::new(self.broker.standby_test()),
+            why_not_primary: Box::new(self.broker.primary_test()),
         }
     }
 

@@ -52,6 +52,7 @@ pub(super) struct Parts {
     pub(super) lagging: watch::Receiver<Option<BTreeSet<(RaftGroupId, NodeId)>>>,
     pub(super) clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
     pub(super) is_standby: Box<dyn Fn() -> bool + Send + Sync>,
+    pub(super) why_not_primary: Box<dyn Fn() -> Option<&'static str> + Send + Sync>,
 }
 
 impl Parts {
@@ -165,6 +166,13 @@ impl NodeStatus for Status {
         match &*self.phase.read() {
             Phase::Running(parts) => Some((parts.clock)()),
             Phase::Starting(_) | Phase::Stopping => None,
+        }
+    }
+
+    fn why_not_primary(&self) -> Option<&'static str> {
+        match &*self.phase.read() {
+            Phase::Running(parts) => (parts.why_not_primary)(),
+            Phase::Starting(_) | Phase::Stopping => Some("the node is not running"),
         }
     }
 

@@ -15,6 +15,8 @@ pub(super) fn report(report: &Report) -> String {
             "committed_end": records.map(|records| records.committed_end.get()),
             "end_offset": records.map(|records| records.end.get()),
             "last_append": appended_at.and_then(Timestamp::to_rfc_3339),
+            "archived_end": partition.archived.as_ref().map(|offsets| offsets.end.get()),
+            "is_restored": partition.restored().is_some(),
         });
         with_group(fields, &partition.group)
     });

@@ -1,5 +1,6 @@
 //! The command `flotilla recover`. The recovery itself is in [`flotilla_raft::recovery`].
 
+mod archive;
 mod json;
 mod text;
 
@@ -17,6 +18,7 @@ use flotilla_storage::{OpenError, Seams, Storage};
 use flotilla_types::NodeId;
 use tokio::runtime::Builder;
 
+use self::archive::Archive;
 use crate::args::RecoverArgs;
 use crate::config::{self, ServerConfig};
 use crate::node;
@@ -92,6 +94,9 @@ fn recover(
     global: &GlobalOptions,
 ) -> Result<(), CommandError> {
     let signal = node::RestoredSignal::find(&config.storage.data_dir);
+    let runtime = Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.context("cannot start")?;
+    let archive = runtime.block_on(Archive::read(config));
     let request = Request {
         node: config.node,
         cluster: config.cluster.id,
@@ -99,22 +104,26 @@ fn recover(
         addresses: node::peer_addresses(config),
         is_forced: args.force,
         is_old_copy: signal.is_some(),
+        archived: archive.point(),
         now: SystemClock.now(),
         // Each `RandomState` has random keys.
         entropy: RandomState::new().build_hasher().finish(),
     };
     node::raise_open_file_limit();
-    let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.context("cannot start")?;
     let keyring = config.tls.load(config.node);
     let keyring = keyring.context("cannot use the tls settings")?;
     let connector = node::peer_connector(config, keyring.as_ref());
     let storage = Storage::open_read_only(config.storage.clone())?.ok_or(RecoveryError::NoData)?;
     let examined = runtime.block_on(recovery::examine(&storage, &request, &connector));
     storage.close();
-    let examined = examined?;
+    let mut examined = examined?;
+    examined.warnings.extend(archive.warnings(&examined));
     if args.dry_run || examined.status == Status::AlreadyRecovered {
         return print(&examined, global.output);
+    }
+    if !args.force {
+        let usable = archive.require_usable(&examined);
+        usable.map_err(|error| CommandError::Refused(error.into()))?;
     }
     refuse_root(config)?;
     if !args.yes && !is_confirmed(&examined, global) {

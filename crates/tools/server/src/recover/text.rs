@@ -80,8 +80,12 @@ fn partitions(report: &Report) -> String {
     for partition in &report.partitions {
         let (group, records) = (&partition.group, partition.records);
         let appended_at = records.and_then(|records| records.appended_at);
-        let tail = match records {
-            Some(records) if group.replicas.len() == 1 => {
+        let tail = match (records, partition.restored()) {
+            (_, Some(restored)) => format!(
+                "records from offset {} on; the archive has those from {}",
+                restored.end, restored.start
+            ),
+            (Some(records), _) if group.replicas.len() == 1 => {
                 format!("records from offset {} on", records.end)
             }
             _ => "the last records".to_owned(),

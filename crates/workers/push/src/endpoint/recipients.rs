@@ -19,7 +19,9 @@ pub(crate) struct Recipients {
     outbound: OutboundClient,
     access_tokens: Arc<AccessTokens>,
     /// Present if the subscription has its own certificates.
-    certified: Option<(OutboundCertificates, OutboundClient, ExpiryWatch)>,
+    certified: Option<(OutboundCertificates, OutboundClient, Option<ExpiryWatch>)>,
+    /// Whether the node reports when these certificates expire.
+    watches_expiry: bool,
 }
 
 /// Why no request can be sent. The message never contains a secret.
@@ -42,7 +44,14 @@ impl Recipients {
             outbound,
             access_tokens: Arc::default(),
             certified: None,
+            watches_expiry: true,
         }
+    }
+
+    /// For a node that does not deliver the subscription.
+    pub(crate) const fn for_one_check(mut self) -> Self {
+        self.watches_expiry = false;
+        self
     }
 
     /// Reads the secrets again, because files can change.
@@ -142,7 +151,10 @@ impl Recipients {
         }
         let client = self.outbound.with_certificates(&certificates)?;
         let purpose = Purpose::Subscription(self.secrets.subscription.to_string());
-        let watch = certificates.watch_expiry(purpose)?;
+        let watch = self
+            .watches_expiry
+            .then(|| certificates.watch_expiry(purpose));
+        let watch = watch.transpose()?;
         self.certified = Some((certificates, client.clone(), watch));
         Ok(Some(client))
     }

@@ -3,12 +3,17 @@
 use bytes::Bytes;
 use flotilla_archive::points::{self, Head};
 use flotilla_archive::{ArchiveError, Point, read_blob};
+use flotilla_protocol::internal::v1::ProbeArchiveRequest;
 use flotilla_protocol::v1;
 use flotilla_state::metadata::{FormatLevel, MetadataState, Promotion};
 
 use super::error::{PromotionError, Refusal};
+use crate::api::backups::probe_nodes;
 use crate::api::backups::{Adoption, Promoting, obstacles_to_promotion};
 use crate::controllers::archive::archiver::Archiver;
+use crate::controllers::archive::checking::node_problems;
+use crate::controllers::archive::differences::{Differences, Primary, Standby};
+use crate::core::takeover::protection_of;
 
 /// A cluster that has written no point this long after its takeover may be lost.
 const TAKEOVER_MS: i64 = 60_000;
@@ -17,6 +22,7 @@ const TAKEOVER_MS: i64 = 60_000;
 pub(super) struct Choice {
     pub(super) point: Point,
     pub(super) metadata: Bytes,
+    pub(super) primary: Primary,
     pub(super) promoting: Promoting,
     /// The accepted problems of the point and of its metadata.
     pub(super) problems: Vec<String>,
@@ -46,7 +52,8 @@ pub(super) async fn choose(
         read => read?,
     };
     let mut problems = point_problems(head, &point);
-    problems.extend(metadata_problems(archiver, &point).await?);
+    let (metadata_problems, primary) = examine_metadata(archiver, &point).await?;
+    problems.extend(metadata_problems);
     // After the takeover, a refusal would leave no cluster that accepts writes.
     let accepts_problems = is_own || request.accepts_problems;
     if !accepts_problems && !problems.is_empty() {
@@ -68,6 +75,7 @@ pub(super) async fn choose(
     Ok(Choice {
         point,
         metadata,
+        primary,
         promoting: Promoting {
             promotion,
             takeover,
@@ -77,18 +85,49 @@ pub(super) async fn choose(
     })
 }
 
-/// What this cluster cannot use of the metadata of a point.
-pub(in crate::controllers::archive) async fn metadata_problems(
+/// What this cluster cannot use of the metadata of a point, and what its nodes are compared with.
+pub(in crate::controllers::archive) async fn examine_metadata(
     archiver: &Archiver<'_>,
     point: &Point,
-) -> Result<Vec<String>, ArchiveError> {
+) -> Result<(Vec<String>, Primary), ArchiveError> {
     let image = read_metadata(archiver, point).await?;
     Ok(match MetadataState::decode(&image) {
-        Ok(saved) if saved.format_level() <= FormatLevel::CURRENT => {
-            obstacles_to_promotion(&archiver.api.node, &saved)
+        Ok(saved) if saved.format_level() <= FormatLevel::CURRENT => (
+            obstacles_to_promotion(&archiver.api.node, &saved),
+            Primary::of(&saved),
+        ),
+        Ok(_) | Err(_) => {
+            let problem = "the primary runs a later release: upgrade this standby";
+            (vec![problem.to_owned()], Primary::default())
         }
-        Ok(_) | Err(_) => vec!["the primary runs a later release: upgrade this standby".to_owned()],
     })
+}
+
+/// Asks the nodes whether they can read the point and run its work. Returns the problems with the former, and the differences.
+pub(in crate::controllers::archive) async fn compare_nodes(
+    archiver: &Archiver<'_>,
+    point: &Point,
+    primary: &Primary,
+) -> (Vec<String>, Differences) {
+    let request = ProbeArchiveRequest {
+        point_number: point.number,
+        point_id: point.id,
+        metadata: point.metadata.clone(),
+    };
+    let node = &archiver.api.node;
+    let mut nodes = probe_nodes(&archiver.api.backups, request).await;
+    // The settings of this node count even if its probe was too slow.
+    let own = nodes.entry(node.id).or_default();
+    own.protection = Some(protection_of(&node.config));
+    let standby = Standby {
+        nodes: &nodes,
+        active_nodes: &Vec::from_iter(node.state().active_nodes()),
+        retention: archiver.config.retention,
+    };
+    (
+        node_problems(&nodes, standby.retention),
+        Differences::between(point, primary, &standby),
+    )
 }
 
 async fn read_metadata(archiver: &Archiver<'_>, point: &Point) -> Result<Bytes, ArchiveError> {

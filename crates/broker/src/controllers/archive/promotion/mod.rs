@@ -3,6 +3,7 @@
 //! ```text
 //!   choose ─┬─ place, load partitions ─┬─ load groups ── report ── take over ── finish
 //!           ├─ look for damage ────────┤
+//!           ├─ compare the settings ───┤
 //!           └─ test for silence ───────┘
 //! ```
 //!
@@ -23,8 +24,9 @@ use flotilla_state::metadata::{
 };
 use futures::FutureExt;
 
-pub(super) use self::choice::metadata_problems;
 use self::choice::{Choice, choose};
+pub(super) use self::choice::{compare_nodes, examine_metadata};
+use self::error::Refusal;
 use self::error::{PromotionError, shortened};
 use self::loader::Loader;
 use super::archiver::Archiver;
@@ -140,13 +142,15 @@ impl Promoter<'_> {
             );
             Ok::<_, PromotionError>(warnings)
         };
-        let ((), unverified, mut warnings) = tokio::try_join!(
+        let (differences, (), unverified, mut warnings) = tokio::try_join!(
+            self.compare_settings().boxed(),
             self.require_silence().boxed(),
             loader.verify().boxed(),
             loading.boxed()
         )?;
         loader.load_coordinators().await?;
         warnings.extend(unverified);
+        warnings.extend(differences);
         warnings.extend_from_slice(&self.choice.problems);
         let losses = loader.losses();
         tracing::warn!(
@@ -166,6 +170,16 @@ impl Promoter<'_> {
                 .await?;
         }
         Ok(())
+    }
+
+    /// Returns the warnings. What only stops working does not keep the cluster from accepting writes.
+    async fn compare_settings(&self) -> Result<Vec<String>, PromotionError> {
+        let (_, differences) =
+            compare_nodes(self.archiver, &self.choice.point, &self.choice.primary).await;
+        if !differences.exposures.is_empty() && !self.choice.accepts_problems {
+            return Err(Refusal::Problems(differences.exposures).into());
+        }
+        Ok([differences.exposures, differences.problems].concat())
     }
 
     async fn require_silence(&self) -> Result<(), PromotionError> {

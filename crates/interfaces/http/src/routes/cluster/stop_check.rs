@@ -16,12 +16,14 @@ use crate::problem::Problem;
 pub(crate) struct StopQuery {
     /// Accept that partitions with one or two replicas are unavailable while the node is stopped.
     allow_unreplicated: Option<bool>,
+    /// Accept that other nodes lack secrets, certificates or allowed networks for its subscriptions, connectors or clients.
+    allow_unprepared: Option<bool>,
 }
 
 /// Ask whether a node can be stopped now.
 ///
-/// It can if every partition, every coordinator and the metadata keep a majority of connected and current replicas without it.
-/// The caller must be allowed to describe the cluster.
+/// It can if every partition, every coordinator and the metadata keep a majority of connected and current replicas without it,
+/// and if the other nodes could take over its work. The caller must be allowed to describe the cluster.
 #[utoipa::path(
     get,
     operation_id = "can_stop_node",
@@ -41,6 +43,9 @@ pub(crate) async fn can_stop(
     let mut check = caller.client.admin().check_stop(NodeId::new(node)).await?;
     if query.allow_unreplicated == Some(true) {
         check = check.allowing_unreplicated();
+    }
+    if query.allow_unprepared == Some(true) {
+        check = check.allowing_unprepared();
     }
     let status = if check.can_stop() {
         StatusCode::OK

@@ -68,8 +68,13 @@ pub(super) async fn handle(
         .await
         .is_none();
     let has_copy = set.partitions.iter().any(FetchPartition::is_copy);
-    if is_closing || (has_copy && call.session.take_redirect()) {
+    // No further records come to a cluster that is superseded.
+    let is_drained = reading.bytes() == 0 && call.session.local.is_superseded();
+    if is_closing || ((has_copy || is_drained) && call.session.take_redirect()) {
         redirect_waiting(&mut set.partitions);
+        if is_drained {
+            call.session.turn_away(&call.client_id);
+        }
     }
     if reading.bytes() > 0 {
         allowance.pace(Rate::Read, reading.bytes()).await;

@@ -203,7 +203,8 @@ impl Partition {
                 .with_state(|state| state.compaction_run().copied());
             run.filter(|run| run.clean_to == clean_to)
         };
-        if let Some(run) = current() {
+        // The end of a run purges the entries from which it has copied, so what it has written must be intact.
+        if let Some(run) = current().filter(|run| self.damaged_entry() < Some(run.begun_at)) {
             return Ok(run);
         }
         let command = PartitionCommand::BeginCompaction { clean_to };

@@ -8,6 +8,7 @@ use flotilla_types::{Offset, ProducerId, Timestamp, TopicId};
 
 use super::{CANCELED, Restore, RestorePlan, RestoreScope, saved_topic};
 use crate::image_parts::ImageParts;
+use crate::metadata::archive_info::ReducedFactor;
 use crate::metadata::state::partition_id;
 use crate::metadata::{
     ArchiveInfo, ArchiveStanding, MetadataRejection, MetadataState, Predecessor, QuotaUpdate,
@@ -217,6 +218,27 @@ fn add_access(
     state.change_quotas(&quotas.collect::<Vec<_>>()).map(drop)
 }
 
+fn reduced_factors(
+    saved: &MetadataState,
+    plan: &RestorePlan,
+) -> Option<BTreeMap<u64, ReducedFactor>> {
+    let mut reduced = BTreeMap::new();
+    for restored in &plan.topics {
+        let topic = saved.topic(TopicId::new(restored.id));
+        let Some(topic) = topic.filter(|topic| !topic.is_internal) else {
+            continue;
+        };
+        let factor = ReducedFactor {
+            from: saved.archive_info.wanted_factor(topic),
+            to: restored.replication_factor,
+        };
+        if factor.to < factor.from {
+            reduced.insert(restored.id, factor);
+        }
+    }
+    (!reduced.is_empty()).then_some(reduced)
+}
+
 /// Continues the cluster of the backup like the survivors of a lost majority: everything after the backup may be lost.
 fn succeed(state: &mut MetadataState, saved: &MetadataState, plan: &RestorePlan, number: u32) {
     state.group_settings = saved.group_settings.clone();
@@ -232,6 +254,9 @@ fn succeed(state: &mut MetadataState, saved: &MetadataState, plan: &RestorePlan,
         info.promotion = promotion;
         info.promotion_report
             .clone_from(&state.archive_info.promotion_report);
+    }
+    if promotion.is_some() && state.format_level >= ArchiveInfo::FACTORS_LEVEL {
+        info.reduced_factors = reduced_factors(saved, plan);
     }
     state.archive_info = Arc::new(info);
     let work = Arc::make_mut(&mut state.work);

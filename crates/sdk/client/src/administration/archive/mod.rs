@@ -42,6 +42,48 @@ pub struct ArchiveDescription {
     pub primary_id: Option<u64>,
     /// For administrators: the step of a handover or a promotion that runs, or why the last one has failed.
     pub takeover: Option<String>,
+    /// What does not affect the state. On a standby, it includes what would differ from the primary after a promotion.
+    pub warnings: Vec<String>,
+    /// On a primary: the standbys that have reported through the archive.
+    pub standbys: Vec<KnownStandby>,
+    /// The topics that are not tiered, but have records only in the archive. At most 100, the largest first.
+    pub unloaded_topics: Vec<UnloadedTopic>,
+    /// Set while a check reads all records.
+    pub check_percent: Option<u32>,
+}
+
+/// A standby, as its primary knows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KnownStandby {
+    pub id: u64,
+    /// For how long it has not reported, at least.
+    pub silent_for: Duration,
+    /// It has missed several reports.
+    pub is_gone: bool,
+    /// Whether its state was current in its last report.
+    pub is_ready: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UnloadedTopic {
+    pub topic: String,
+    /// What one replica needs on the disks, at most.
+    pub bytes: u64,
+}
+
+impl KnownStandby {
+    /// `ready`, `not-ready` or `gone`.
+    pub const fn state(&self) -> &'static str {
+        if self.is_gone {
+            "gone"
+        } else if self.is_ready {
+            "ready"
+        } else {
+            "not-ready"
+        }
+    }
 }
 
 /// What a cluster is to its archive.
@@ -149,6 +191,16 @@ fn read_archive(response: v1::DescribeArchiveResponse) -> ArchiveDescription {
         local_start: Offset::new(one.local_start_offset),
         archived_bytes: one.archived_bytes,
     });
+    let standbys = response.standbys.iter().map(|one| KnownStandby {
+        id: one.id,
+        silent_for: Duration::from_millis(one.silent_ms),
+        is_gone: one.is_gone,
+        is_ready: one.is_ready,
+    });
+    let unloaded = response.unloaded_topics.iter().map(|one| UnloadedTopic {
+        topic: one.topic.clone(),
+        bytes: one.bytes,
+    });
     ArchiveDescription {
         state: match response.state() {
             v1::ArchiveState::Off => ArchiveState::Off,
@@ -179,6 +231,10 @@ fn read_archive(response: v1::DescribeArchiveResponse) -> ArchiveDescription {
         errors: response.errors,
         takeover: response.takeover,
         problems: response.problems,
+        warnings: response.warnings,
+        standbys: standbys.collect(),
+        unloaded_topics: unloaded.collect(),
+        check_percent: response.check_percent,
         partitions: partitions.collect(),
     }
 }

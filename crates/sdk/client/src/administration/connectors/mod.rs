@@ -314,7 +314,7 @@ fn read_response(connector: Option<v1::Connector>) -> Result<ConnectorDescriptio
     read_connector(connector.ok_or_else(|| ClientError::missing("the connector"))?)
 }
 
-fn read_owned(mut connector: v1::Connector) -> Result<OwnedConnector, ClientError> {
+pub(crate) fn read_owned(mut connector: v1::Connector) -> Result<OwnedConnector, ClientError> {
     Ok(Owned {
         owner: WorkOwner::read(connector.owner.take(), &connector.creator),
         details: ConnectorDetails::read(&connector),

@@ -24,7 +24,7 @@ pub(crate) struct ArchiveSettings {
 }
 
 impl ArchiveSettings {
-    /// Reads the credentials. This is a separate step, so that `recover` and `--print-config` work without them. Returns `None`
+    /// Reads the credentials. This is a separate step, so that `--print-config` works without them. Returns `None`
     /// if the archive is off.
     pub(crate) fn open(&self) -> Result<Option<ArchiveConfig>, ArchiveError> {
         let Some(location) = &self.location else {
