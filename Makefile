@@ -581,6 +581,19 @@ chaos-standby: $(NODE_TARGET) chaos-librdkafka ## Hand a cluster over to a stand
 	@.ci/seaweedfs >/dev/null
 	@$(CACHE)/chaos-kafka/bin/python -B -m jepsen.archive.standby $(NODE_DIRECTORY)/flotilla $(CHAOS_ARGS)
 
+.PHONY: chaos-takeovers
+chaos-takeovers: $(NODE_TARGET) ## Run 50 handovers and failovers on the reference deployment, each with a second fault (ROUNDS=, SEED=; needs root and micromamba)
+	@.ci/deps iproute2 haproxy
+	@.ci/seaweedfs >/dev/null
+	@python3 -B -m unittest --quiet jepsen.takeover.checker_test
+	@python3 -B -m jepsen.takeover $(NODE_DIRECTORY)/flotilla faults --rounds $(or $(ROUNDS),50) $(if $(SEED),--seed $(SEED))
+
+.PHONY: test-kafka-handover
+test-kafka-handover: $(NODE_TARGET) chaos-librdkafka ## Run Kafka's clients through a handover, behind HAProxy (needs root, Java and micromamba)
+	@.ci/deps iproute2 haproxy
+	@.ci/seaweedfs >/dev/null
+	@$(CACHE)/chaos-kafka/bin/python -B -m jepsen.takeover $(NODE_DIRECTORY)/flotilla clients
+
 .PHONY: chaos-teams
 chaos-teams: $(NODE_TARGET) chaos-librdkafka ## Run two teams with all features through random events for 10 minutes (SECONDS=, SEED=, PG_BIN=)
 	@.ci/deps postgresql
@@ -714,6 +727,12 @@ bench-workers: $(if $(FLOTILLA_BIN),,build) chaos-librdkafka ## Measure share co
 	@.ci/deps iproute2 protobuf-compiler
 	@$(if $(FLOTILLA_BIN),,$(BUILD_OPTIMISED) flotilla-examples --example queue_driver)
 	@FLOTILLA_BIN=$(or $(FLOTILLA_BIN),$(OPTIMISED)/flotilla) $(CACHE)/chaos-kafka/bin/python -B -m benches.workers $(BENCH_ARGS)
+
+.PHONY: bench-takeover
+bench-takeover: $(NODE_TARGET) ## Measure the pause of a handover and of a failover with 10 GB in 300 partitions (BENCH_ARGS=--help; needs root, micromamba and 50 GB)
+	@.ci/deps iproute2 haproxy
+	@.ci/seaweedfs >/dev/null
+	@python3 -B -m jepsen.takeover $(NODE_DIRECTORY)/flotilla pause $(BENCH_ARGS)
 
 .PHONY: bench-disk-space
 bench-disk-space: $(NODE_TARGET) ## Write 20 GB to 1,000 partitions of mixed retention, and compare disk space with live bytes, in 13 minutes (BENCH_ARGS=--help)

@@ -47,12 +47,15 @@ class Bucket:
                 total += size
         return total
 
+    def delete(self, key: str) -> None:
+        self.request("DELETE", key).read()
+
     def request(self, method: str, key: str = "", query: dict[str, str] | None = None, body: bytes = b"") -> http.client.HTTPResponse:
         path = f"/{NAME}/{key}".rstrip("/")
         encoded = urllib.parse.urlencode(sorted((query or {}).items()), quote_via=urllib.parse.quote)
         self.connection.request(method, f"{path}?{encoded}".rstrip("?"), body, signed_headers(self.address, method, path, encoded))
         response = self.connection.getresponse()
-        if response.status != http.HTTPStatus.OK:
+        if response.status not in (http.HTTPStatus.OK, http.HTTPStatus.NO_CONTENT):
             raise RunError(f"{method} {path} returned {response.status}: {response.read()[:300]!r}")
         return response
 

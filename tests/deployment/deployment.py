@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import http.client
+import itertools
 import secrets
 import tempfile
 from collections.abc import Callable, Iterator
@@ -22,15 +23,18 @@ from .waiting import TIMEOUT_SECONDS, wait_until
 TEAM_RESOURCES = ("topic", "group", "job", "service", "connector", "transaction", "secret", "subject")
 # The same in all deployments, so that one can restore the secrets of another.
 SECRETS_KEY = base64.b64encode(bytes(range(32))).decode()
+# In zones, the clusters beside another one add these to the default ports, in turn.
+PORT_OFFSETS = range(10, 90, 10)
 
 
 class Deployment:
     """Creates hosts, certificates and settings, but starts no node. `close`, or the end of `with`, removes everything.
 
-    Data and logs are in a temporary directory. A given `directory` is used instead, and is kept.
+    Data and logs are in a temporary directory. A given `directory` is used instead, and is kept. A deployment `beside` another one is
+    a second cluster on its hosts, with its certificates and keys. It must be closed first.
     """
 
-    def __init__(self, binary: Path, options: Options, directory: Path | None = None) -> None:
+    def __init__(self, binary: Path, options: Options, directory: Path | None = None, *, beside: "Deployment | None" = None) -> None:
         self.binary = binary.resolve()
         self.options = options
         self.nodes: list[Node] = []
@@ -38,16 +42,20 @@ class Deployment:
             guardian = Guardian()
             cleanup.callback(_dismiss, guardian)
             self.directory = _create_directory(directory, guardian)
-            self.network = Zones(options.nodes, self.directory, guardian, cleanup) if options.zones else Loopback(guardian, cleanup)
+            self.network: Zones | Loopback
+            if beside:
+                self.network = beside.network
+            else:
+                self.network = Zones(options.nodes, self.directory, guardian, cleanup) if options.zones else Loopback(guardian, cleanup)
             self.clients = self.network.clients
-            if options.zones:
-                self.set_round_trip(options.round_trip_ms)
-            self.certificates = Certificates(self.directory / "certificates", options.certificate_days)
+            self._credentials: Path = beside._credentials if beside else self.directory
+            self._port_offset = next(beside._port_offsets) if beside else 0
+            self._port_offsets = itertools.cycle(PORT_OFFSETS)
+            self.certificates = Certificates(self._credentials / "certificates", options.certificate_days)
             self.admin = self.caller(BOOTSTRAP)
             self.team = self.caller(TEAM)
-            self._save_key("secrets", SECRETS_KEY)
-            if options.auth:
-                self._save_key(BOOTSTRAP, self.clients.run([self.binary, "key", "generate"]))
+            if not beside:
+                self._prepare_hosts_and_keys()
             self._create_initial_nodes()
             self._cleanup = cleanup.pop_all()
 
@@ -156,6 +164,13 @@ class Deployment:
             error.add_note(log_tail())
             raise
 
+    def _prepare_hosts_and_keys(self) -> None:
+        if self.options.zones:
+            self.set_round_trip(self.options.round_trip_ms)
+        self._save_key("secrets", SECRETS_KEY)
+        if self.options.auth:
+            self._save_key(BOOTSTRAP, self.clients.run([self.binary, "key", "generate"]))
+
     def _create_initial_nodes(self) -> None:
         for _ in range(self.options.nodes):
             self._create_node()
@@ -166,7 +181,7 @@ class Deployment:
 
     def _create_node(self) -> Node:
         number = len(self.nodes) + 1
-        node = Node(number, self.binary, self.directory, self.network.host(number), self.network.node_ports(), self.options)
+        node = Node(number, self.binary, self.directory, self.network.host(number), self.network.node_ports(self._port_offset), self.options)
         node.settings["secrets.key_file"] = self._key_file("secrets")
         if self.options.zones:
             node.settings["node.zone"] = f"zone-{number}"
@@ -185,10 +200,12 @@ class Deployment:
 
     def _create_certificates(self) -> None:
         if self.options.tls:
-            self.certificates.create(self.binary, self.clients, len(self.nodes), (node.host.address for node in self.nodes))
+            # A load balancer runs on the host of the clients.
+            addresses = [self.clients.address, *(node.host.address for node in self.nodes)]
+            self.certificates.create(self.binary, self.clients, len(self.nodes), addresses)
 
     def _key_file(self, name: str) -> Path:
-        return self.directory / f"{name}.key"
+        return self._credentials / f"{name}.key"
 
     def _save_key(self, name: str, key: str) -> None:
         self._key_file(name).touch(mode=0o600)

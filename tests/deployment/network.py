@@ -47,7 +47,7 @@ class Loopback:
     def host(self, _number: int) -> Host:
         return self.clients
 
-    def node_ports(self) -> dict[str, int]:
+    def node_ports(self, _offset: int) -> dict[str, int]:
         return {name: self._ports.reserve() for name in DEFAULT_PORTS}
 
 
@@ -68,8 +68,8 @@ class Zones:
             raise DeploymentError(f"there is no zone for node {number}")
         return self._hosts[number - 1]
 
-    def node_ports(self) -> dict[str, int]:
-        return dict(DEFAULT_PORTS)
+    def node_ports(self, offset: int) -> dict[str, int]:
+        return {name: port + offset for name, port in DEFAULT_PORTS.items()}
 
     def set_round_trip(self, milliseconds: float) -> None:
         """Fails unless the new round trip is then measured between all hosts."""

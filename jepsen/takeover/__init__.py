@@ -1,0 +1,1 @@
+"""Takeovers on the reference deployment: with a second fault, under Kafka's clients, and with many records."""
