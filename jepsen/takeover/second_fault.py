@@ -66,7 +66,7 @@ class Takeover:
                 idle_since = None
                 continue
             idle_since = idle_since or time.time()
-            writers = [writer for writer in self.writers.values() if writer.has_written_since(idle_since)]
+            writers = [writer for writer in self.writers.values() if writer.has_written_since(max(idle_since, time.time() - 1))]
             if len(writers) == 1 and (self.is_handover or writers[0].cluster.side == STANDBY):
                 return writers[0].cluster
             if not self.remedy and statuses[1].get("role") == "standby" and self._follow_advice():

@@ -48,7 +48,7 @@ class Writer:
         content = response.read()
         if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
             return
-        for value, result in zip(values, json.loads(content)["results"], strict=True):
+        for value, result in zip(values, json.loads(content)["outcomes"], strict=True):
             if result.get("offset") is not None:
                 self.writes.append(Write(self.cluster.side, value, result["partition"], result["offset"], sent_at, time.time()))
 
