@@ -23,11 +23,10 @@ use tonic::service::Routes;
 use crate::api::cluster::{NodeReporter, confirmed_metadata_leader};
 use crate::api::{Api, backups, services, transactions};
 use crate::controllers::{
-    audit_writer, clocks, compaction, coordinators, format_level, joining, kafka_address,
+    audit_writer, clocks, compaction, coordinators, damage, format_level, joining, kafka_address,
     leader_balance, metadata_members, moves, open_transactions, reconcile, retention,
-    storage_layout, upkeep, zone,
+    storage_layout, takeover, upkeep, zone,
 };
-use crate::controllers::{damage, takeover};
 use crate::core::audit::AuditLog;
 use crate::core::config::BrokerConfig;
 use crate::core::copies::NodeCopies;

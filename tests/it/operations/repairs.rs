@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use flotilla_client::ProducerRecord;
+use flotilla_client::{GroupId, ProducerRecord};
 use flotilla_harness::cluster::{Cluster, ClusterOptions, Node, flotilla};
 use flotilla_harness::condition::until;
 use flotilla_harness::http::get;
@@ -138,7 +138,9 @@ async fn wait_until_repaired(cluster: &Cluster, nth_node: usize) {
     node.wait_for_log("stored entries are damaged").await;
     until("the damage has ended", TIMEOUT, async || {
         let metrics = get(&node.http_address(), "/metrics").await.ok()?;
-        let is_whole = metrics.text().contains("flotilla_storage_damaged_groups 0");
+        let has = |line| metrics.text().contains(line);
+        let is_whole = has("flotilla_storage_damaged_groups 0")
+            && !has("flotilla_storage_damage_found_total 0");
         let doctor = command(cluster, "doctor").await;
         (is_whole && !doctor.contains("damaged")).then_some(())
     })
@@ -242,7 +244,7 @@ async fn records_without_a_copy_are_named_and_can_be_given_up() {
     .await;
 
     phase("add replicas");
-    command(&cluster, "topic alter orders --replication-factor 3").await;
+    command(&cluster, "topic alter orders --replication-factor 3 --yes").await;
     let refused = command(
         &cluster,
         "topic give-up orders --partition 0 --offset 0 --yes",
@@ -275,6 +277,88 @@ async fn records_without_a_copy_are_named_and_can_be_given_up() {
     .await;
     cluster.node_mut(first).stop().await;
     assert_has(&cluster, kept()).await;
+}
+
+/// Goal: `doctor` names each damaged place until it is given up, and only then says that the partition is repaired.
+#[tokio::test(flavor = "multi_thread")]
+async fn two_damaged_places_are_given_up_one_after_the_other() {
+    let mut cluster = start_without_archive(1).await;
+    fill(&cluster, "--partitions 1").await;
+    damage_disk(&mut cluster, 0, OLD).await;
+    damage_disk(&mut cluster, 0, 3 * OLD).await;
+    let first = named_offsets(&consume(&cluster, 0).await.1);
+    let second = named_offsets(&consume(&cluster, first.end).await.1);
+    let give_up = async |lost: &Range<usize>| {
+        let line = format!(
+            "topic give-up orders --partition 0 --offset {} --yes",
+            lost.start
+        );
+        command(&cluster, &line).await
+    };
+    give_up(&second).await;
+    wait_for_finding(
+        &cluster,
+        &format!("offsets {} to {}", first.start, first.end - 1),
+    )
+    .await;
+    give_up(&first).await;
+    wait_until_repaired(&cluster, 0).await;
+    let is_kept = |number: &usize| !first.contains(number) && !second.contains(number);
+    assert_has(&cluster, (0..RECORDS).filter(is_kept)).await;
+}
+
+/// Goal: the records of a lost file count as lag, and the file is not deleted when it comes back.
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_file_counts_as_lag_and_is_kept_when_it_returns() {
+    let mut cluster = start_without_archive(1).await;
+    fill(&cluster, "--partitions 1").await;
+    command(
+        &cluster,
+        &format!("consume orders --group billing --count {OLD}"),
+    )
+    .await;
+    let id = cluster.nodes()[0].id();
+    sealed_places(cluster.node(id), OLD).await;
+    cluster.node_mut(id).stop().await;
+    let (file, _) = sealed_places(cluster.node(id), OLD).await.remove(0);
+    let content = fs::read(&file).unwrap();
+    fs::remove_file(&file).unwrap();
+    cluster.start_all().await;
+    let admin = cluster.client().await.admin();
+    let lags = admin
+        .group_lag(&GroupId::parse("billing").unwrap())
+        .await
+        .unwrap();
+    assert_eq!(lags[0].records, Some((RECORDS - OLD) as u64));
+    cluster.node_mut(id).stop().await;
+    fs::write(&file, content).unwrap();
+    cluster.start_all().await;
+    assert_eq!(
+        places(&cluster.node(id).data_dir().join("damaged"), OLD).len(),
+        1
+    );
+}
+
+/// Goal: a replica that serves without one of its files keeps its other records when the other nodes are lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn recovery_keeps_a_replica_with_a_lost_file() {
+    let mut cluster = start_without_archive(3).await;
+    fill(&cluster, "--replicas 1").await;
+    let id = cluster.nodes()[0].id();
+    sealed_places(cluster.node(id), OLD).await;
+    cluster.node_mut(id).stop().await;
+    for (file, _) in sealed_places(cluster.node(id), OLD).await {
+        fs::remove_file(file).unwrap();
+    }
+    cluster.start_all().await;
+    let lost = named_offsets(&consume(&cluster, 0).await.1);
+    add(&cluster, RECORDS..RECORDS + 10).await;
+    cluster.kill_all();
+    recover(&cluster, id.get(), "--survivors 1 --yes").await;
+    cluster.node_mut(id).start();
+    cluster.node(id).wait_ready(TIMEOUT).await;
+    let (read, error) = consume(&cluster, lost.end).await;
+    assert_eq!(read, Vec::from_iter(lost.end..RECORDS + 10), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -159,6 +159,23 @@ async fn standby_and_primary_know_whether_a_takeover_would_work() {
     wait_for(&primary, "doctor", |printed| !printed.contains("standby")).await;
 }
 
+/// Goal: a problem that arises after the last status of the standby cancels the handover.
+#[tokio::test(flavor = "multi_thread")]
+async fn handover_is_canceled_if_the_standby_has_just_lost_a_secret() {
+    let archive = TempDir::new().unwrap();
+    let (primary, standby, endpoint) = tokio::join!(
+        start_with(1, archive.path(), &[]),
+        start_standby(archive.path()),
+        Endpoint::accepting()
+    );
+    write_secret(&primary.nodes()[0]);
+    wait_until_current(&standby).await;
+    subscribe(&primary, &endpoint).await;
+    let line = format!("cluster handover --yes --to {}", standby.bootstrap()[0]);
+    expect(&primary, &line, "cannot take over subscription billing").await;
+    publish(&primary.client().await, vec![order("first")]).await;
+}
+
 /// Goal: the probe and the role follow a handover to one node and back to three. The topic gets its replicas and records back.
 #[tokio::test(flavor = "multi_thread")]
 async fn failback_restores_replicas_and_records() {

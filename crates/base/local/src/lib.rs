@@ -33,7 +33,7 @@ pub trait LocalBroker: Send + Sync + 'static {
     /// Whether this node has reached no majority of the nodes for some seconds.
     fn lacks_majority(&self) -> bool;
 
-    /// Whether the cluster hands over to its standby, or is retired. The default is for a broker without an archive.
+    /// Whether the cluster is a standby, hands over to one, or is retired. The default is for a broker without an archive.
     fn is_superseded(&self) -> bool {
         false
     }

@@ -5,8 +5,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use flotilla_config::TopicConfig;
-use flotilla_raft::CompactionError;
-use flotilla_raft::{CompactionPlan, Partition};
+use flotilla_raft::{CompactionError, CompactionPlan, Partition};
 use flotilla_state::metadata::FormatLevel;
 use flotilla_types::{ErrorChain, PartitionId, RaftGroupId};
 use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, gauge};

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_archive::ArchiveStore;
-use flotilla_net::ClientCertificates;
-use flotilla_net::OutboundClient;
+use flotilla_net::{ClientCertificates, OutboundClient};
 use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
 use flotilla_state::metadata::Zone;

@@ -2,8 +2,7 @@
 
 use flotilla_config::QuotaKind;
 use flotilla_protocol::{ApiError, ErrorReason, OffsetRange};
-use flotilla_raft::CopyError;
-use flotilla_raft::{AppendError, ProposeError, ReadError};
+use flotilla_raft::{AppendError, CopyError, ProposeError, ReadError};
 use flotilla_state::groups::{GroupRejection, JobRejection};
 use flotilla_state::metadata::{MetadataRejection, PlanError, SubjectRejection, WorkKind};
 use flotilla_state::partition::Rejection;

@@ -5,10 +5,9 @@
 //! that node learned that the cluster is closed, and is in the final point.
 
 use flotilla_protocol::{ApiError, ErrorReason};
-use flotilla_state::metadata::ArchiveInfo;
 use flotilla_state::metadata::{
-    ArchiveStanding, KafkaAdminCommand, MetadataCommand, MetadataState, OWN_TOPICS, ReplicaCommand,
-    RestoreCommand,
+    ArchiveInfo, ArchiveStanding, KafkaAdminCommand, MetadataCommand, MetadataState, OWN_TOPICS,
+    ReplicaCommand, RestoreCommand,
 };
 use flotilla_types::{ErrorCode, TopicId};
 
@@ -140,7 +139,7 @@ impl Node {
     /// Whether clients should look for another cluster.
     pub(crate) fn is_superseded(&self) -> bool {
         let state = self.state();
-        retirement(&state).is_some() || self.has_unnoticed_successor(&state)
+        self.is_standby() || retirement(&state).is_some() || self.has_unnoticed_successor(&state)
     }
 
     /// Why a load balancer must not send clients to this cluster. `None` for the primary, and without an archive.

@@ -109,6 +109,7 @@ pub(crate) fn protection_of(config: &BrokerConfig) -> Protection {
             .iter()
             .map(ToString::to_string)
             .collect();
+        protection.bootstrap_key_id = auth.bootstrap_key.as_ref().map(|key| key.id().to_string());
         protection.publish_scope.clone_from(&auth.publish_scope);
     }
     protection

@@ -9,14 +9,13 @@ use flotilla_types::{LogId, LogIndex, RaftGroupId, Term};
 use crate::engine::Engine;
 use crate::entry::{Completion, LogBounds, LogEntry};
 use crate::error::StorageError;
-use crate::holes;
 use crate::lend::{self, LentEntry};
 use crate::life::Life;
-use crate::read;
 use crate::rows::RowWork;
 use crate::sealed::SealedLog;
 use crate::sealer_queue::SealerTask;
 use crate::tables::{Change, KeyValue, RowFamily, keys};
+use crate::{holes, read};
 
 /// A handle to one group that is cheap to clone. All handles of a group see the same log.
 #[derive(Clone)]
@@ -136,9 +135,9 @@ impl GroupLog {
         self.engine.damage.last_from(self.id(), self.sealed.start())
     }
 
-    /// One entry of each range that [`Self::damaged_around`] has recently found. Some may be purged.
+    /// Entries that are known to be damaged, with one of each range that [`Self::damaged_around`] has recently found. Some may be purged.
     pub fn damaged_places(&self) -> Vec<LogIndex> {
-        self.engine.damage.range_ends(self.id())
+        self.engine.damage.places(self.id())
     }
 
     /// The term of an entry that exists, or of the last purged one.

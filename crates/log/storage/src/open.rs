@@ -7,8 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use flotilla_types::LogId;
-use flotilla_types::{ErrorChain, LogIndex};
+use flotilla_types::{ErrorChain, LogId, LogIndex};
 use parking_lot::Mutex;
 
 use crate::config::StorageConfig;

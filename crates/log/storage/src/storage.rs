@@ -17,13 +17,12 @@ use crate::health::dead_space::DeadSpace;
 use crate::health::sealing_failures::SealingError;
 use crate::health::usage::Usage;
 use crate::health::write_pressure::{PressureListener, WritePressure};
-use crate::holes;
 use crate::identity::Identity;
-use crate::open;
 use crate::retention::{Retention, RunClass};
 use crate::seams::{Seams, Worker};
 use crate::tables::{Change, Durability, RowFamily, keys, values};
 use crate::workers::Workers;
+use crate::{holes, open};
 
 /// A handle to the store of one data directory. It is cheap to clone.
 ///

@@ -67,7 +67,10 @@ impl ClientError {
                 last,
                 ..
             } if last.code.is_definite() && last.missing_majority().is_some() => last.code,
-            Self::GaveUp { last, .. } if last.reason() == Some(ErrorReason::ArchiveUnavailable) => {
+            Self::GaveUp { last, .. }
+                if last.code == ErrorCode::CorruptData
+                    || last.reason() == Some(ErrorReason::ArchiveUnavailable) =>
+            {
                 last.code
             }
             Self::GaveUp { .. } => ErrorCode::Timeout,

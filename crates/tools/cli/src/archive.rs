@@ -13,13 +13,14 @@ use crate::archive_summary::summary;
 use crate::backup::listing::{self, PointsArgs, SourceArgs};
 use crate::context::Context;
 use crate::error::CommandError;
+use crate::load_obstacle::LoadObstacle;
 use crate::output::{OutputFormat, Table, or_dash};
 use crate::promotion::describe;
 use crate::prompt::{Confirmation, Prompt};
 use crate::{Exit, Output};
 
 const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(500);
-const LOAD_BEGUN: &str = "the cluster loads the records, even if this command is interrupted; `flotilla doctor` shows obstacles";
+const LOAD_BEGUN: &str = "the cluster loads the records, even if this command is interrupted";
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ArchiveCommand {
@@ -66,7 +67,10 @@ pub(crate) async fn run(
             ArchiveAction::Check,
             "the check has begun: `archive status` shows its progress, and what it finds",
         ),
-        ArchiveCommand::Acknowledge => (ArchiveAction::Acknowledge, "no loss is reported any more"),
+        ArchiveCommand::Acknowledge => (
+            ArchiveAction::Acknowledge,
+            "lost points and standbys that are gone are no longer reported",
+        ),
         ArchiveCommand::Claim(confirmation) => {
             let question = "Stop any other cluster from writing to the archive, and pass over its points (y/n)";
             let prompt = Prompt::new(context.user.as_deref_mut(), context.output);
@@ -104,6 +108,7 @@ async fn load(topic: &TopicName, context: Context<'_>) -> Result<Exit, CommandEr
         .await
         .map_err(CommandError::cluster(&operation))?;
     output.note(LOAD_BEGUN);
+    let mut obstacle = LoadObstacle::default();
     let mut asked_at = None;
     loop {
         let archive = admin
@@ -133,6 +138,7 @@ async fn load(topic: &TopicName, context: Context<'_>) -> Result<Exit, CommandEr
                 archive.partitions.len()
             ));
         }
+        obstacle.check(&admin, output).await?;
         sleep(LOAD_POLL_INTERVAL).await;
     }
 }
@@ -147,6 +153,7 @@ async fn load_all(context: Context<'_>) -> Result<Exit, CommandError> {
     let begun = Backups::new(&admin).call(&request).await;
     begun.map_err(CommandError::cluster("load all topics"))?;
     output.note(LOAD_BEGUN);
+    let mut obstacle = LoadObstacle::default();
     loop {
         let archive = describe(&admin).await?;
         if archive.role != Some(ArchiveRole::Primary) {
@@ -175,6 +182,7 @@ async fn load_all(context: Context<'_>) -> Result<Exit, CommandError> {
                 .sum();
             output.progress(format_args!("{} MiB are left", bytes.div_ceil(1 << 20)));
         }
+        obstacle.check(&admin, output).await?;
         sleep(LOAD_POLL_INTERVAL).await;
     }
 }

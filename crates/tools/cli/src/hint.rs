@@ -81,9 +81,9 @@ pub(crate) const fn of(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::ConfigInvalid => Some(
             "`topic describe TOPIC` and `subscription describe NAME` show all configuration keys",
         ),
-        ErrorCode::CorruptData => {
-            Some("transfer the leadership to another replica with `cluster transfer-leader`")
-        }
+        ErrorCode::CorruptData => Some(
+            "`doctor` shows the damage; if another replica is intact, give it the leadership with `cluster transfer-leader`",
+        ),
         ErrorCode::DiskFull => Some(
             "free disk space: `topic delete-records TOPIC --before end` deletes records, and `topic alter TOPIC \
              --config retention_ms=86400000` shortens the retention",

@@ -35,6 +35,7 @@ mod jobs;
 mod kbroker;
 mod later_settings;
 mod limits;
+mod load_obstacle;
 mod manifests;
 pub mod notation;
 mod order_warning;

@@ -6,8 +6,7 @@ use futures::{StreamExt, stream};
 use super::{add_damage, damage_of};
 use crate::blob::ObjectName;
 use crate::index::{read_extents, saved_partitions};
-use crate::read_blob;
-use crate::{ArchiveError, ArchiveStore, Extent, Point, SavedPartition, saved_bytes};
+use crate::{ArchiveError, ArchiveStore, Extent, Point, SavedPartition, read_blob, saved_bytes};
 
 /// Number of partitions that are read at the same time.
 const PARTITIONS_MAX: usize = 4;

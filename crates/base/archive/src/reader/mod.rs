@@ -122,23 +122,33 @@ impl Reader {
         Ok(end_in(&point))
     }
 
-    /// The offsets that are lost together with the first one of the range: those of its extent, or of its page.
+    /// The offsets that are lost together with the first one of the range: those of its extent or its page, and of the next ones
+    /// that are in the same missing object.
     pub async fn lost_with(
         &self,
         owner: &Owner,
         id: PartitionId,
         offsets: Range<u64>,
+        error: &ArchiveError,
     ) -> Result<Range<u64>, ArchiveError> {
         let point = self.covering(owner, id, &offsets).await?;
-        let Some(entry) = entries(&point, id, &offsets).first() else {
-            return Ok(offsets);
-        };
-        let extents = match self.expand(entry).await {
-            Err(error) if error.is_loss() => Vec::new(),
-            extents => extents?,
-        };
-        let lost = overlapping(&extents, &offsets).first().unwrap_or(entry);
-        Ok(lost.start_offset..lost.end_offset.min(offsets.end))
+        let is_missing = |extent: &Extent| matches!((error, &extent.blob), (ArchiveError::Missing { key }, Some(blob)) if *key == blob.key);
+        let mut lost: Option<Range<u64>> = None;
+        'entries: for entry in entries(&point, id, &offsets) {
+            let extents = match self.expand(entry).await {
+                Err(error) if error.is_loss() => vec![entry.clone()],
+                extents => extents?,
+            };
+            for extent in overlapping(&extents, &offsets) {
+                match &mut lost {
+                    None => lost = Some(extent.start_offset..extent.end_offset),
+                    Some(lost) if is_missing(extent) => lost.end = extent.end_offset,
+                    Some(_) => break 'entries,
+                }
+            }
+        }
+        let lost = lost.unwrap_or_else(|| offsets.clone());
+        Ok(lost.start..lost.end.min(offsets.end))
     }
 
     /// The start of the first extent in the range that may have a record with this timestamp or a later one.

@@ -213,6 +213,7 @@ impl Source for Cluster {
                 next_offset,
                 log_start: log.cut.log_start,
                 cleaned_to: 0,
+                is_damaged: false,
             })
         })
     }

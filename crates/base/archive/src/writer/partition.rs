@@ -11,11 +11,11 @@ use super::WriterConfig;
 use super::plan::{Change, Continuity, EXTENT_BYTES, Trust};
 use super::uploads::Uploads;
 use crate::blob::{Codec, Encoded, NewObject, RECORDS};
-use crate::index;
 use crate::index::{Index, stable_end};
 use crate::source::read_batches;
 use crate::{
-    ArchiveError, ArchiveStore, ArchivedBatch, Extent, SavedPartition, Source, block, read_blob,
+    ArchiveError, ArchiveStore, ArchivedBatch, Extent, SavedPartition, Source, block, index,
+    read_blob,
 };
 
 /// What all partitions of a round share.

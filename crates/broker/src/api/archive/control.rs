@@ -3,8 +3,7 @@
 use flotilla_archive::reports;
 use flotilla_protocol::{ApiError, ErrorReason, v1};
 use flotilla_state::access::Resource;
-use flotilla_state::metadata::Topic;
-use flotilla_state::metadata::{ArchiveInfoCommand, ArchiveStanding, MetadataCommand};
+use flotilla_state::metadata::{ArchiveInfoCommand, ArchiveStanding, MetadataCommand, Topic};
 use flotilla_types::{ErrorCode, TopicName};
 use futures::future::try_join_all;
 

@@ -5,12 +5,9 @@ use std::time::Duration;
 use flotilla_archive::{ArchiveError, Source};
 use flotilla_batch::RecordBatch;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_raft::Partition;
-use flotilla_raft::ReadError;
-use flotilla_types::LogIndex;
-use flotilla_types::{ErrorCode, Offset, PartitionIndex, TopicId};
+use flotilla_raft::{Partition, ReadError};
+use flotilla_types::{ErrorCode, LogIndex, Offset, PartitionIndex, TopicId};
 use futures::future::BoxFuture;
-use tokio::time::timeout;
 use tokio::time::{Instant, timeout};
 use tonic::Response;
 

@@ -163,6 +163,10 @@ impl Differences {
             |own| !accepted_tokens(own).is_subset(&accepted_tokens(wanted)),
             "tokens that the primary refuses would be valid: compare auth.issuers on",
         ));
+        self.warnings.extend(standby.on_guarded_nodes(
+            |own| wanted.bootstrap_key_id.is_some() && own.bootstrap_key_id != wanted.bootstrap_key_id,
+            "the bootstrap key of the primary would be refused, because auth.bootstrap_key_file differs on",
+        ));
         let is_known = |name| wanted.administrators.contains(name);
         self.warnings.extend(standby.on_guarded_nodes(
             |own| !own.administrators.iter().all(is_known),

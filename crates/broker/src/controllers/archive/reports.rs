@@ -19,8 +19,6 @@ const READ_INTERVAL_MAX: Duration = Duration::from_secs(20);
 /// A standby is gone when it has missed this many reports, and has been silent for this long.
 const MISSED_REPORTS: u32 = 6;
 const SILENCE_MIN: Duration = Duration::from_secs(10);
-/// Until it has seen a report change, a new leader depends on the clock of the standby, which may be this far behind.
-const CLOCK_MARGIN_MS: i64 = 60_000;
 
 /// The last report of a standby, and since when the primary has found no later one.
 struct Sighting {
@@ -135,9 +133,8 @@ impl Standbys {
     fn update(&mut self, reports: Vec<ReaderReport>, now: Instant, now_ms: i64) {
         let mut earlier = std::mem::take(&mut self.0);
         for report in reports {
-            let age_ms = now_ms
-                .saturating_sub(report.written_at_ms)
-                .saturating_sub(CLOCK_MARGIN_MS);
+            // Until it has seen a report change, a new leader depends on the clock of the standby.
+            let age_ms = now_ms.saturating_sub(report.written_at_ms);
             let (seen_at, age) = match earlier.remove(&report.standby) {
                 Some(known) if known.report == report => (known.seen_at, known.age),
                 Some(_) => (now, Duration::ZERO),

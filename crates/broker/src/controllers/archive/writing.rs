@@ -8,10 +8,10 @@ use std::time::Duration;
 use flotilla_archive::{ArchiveError, Point, Round, Writer, partitions_of, points, saved_in};
 use flotilla_protocol::internal::v1::SavePointResponse;
 use flotilla_protocol::v1;
-use flotilla_state::metadata::{ArchiveInfoCommand, ArchiveStanding, Graft, WriterStart};
-use flotilla_state::metadata::{FormatLevel, MetadataState, Repairs};
-use flotilla_types::PartitionId;
-use flotilla_types::TopicId;
+use flotilla_state::metadata::{
+    ArchiveInfoCommand, ArchiveStanding, FormatLevel, Graft, MetadataState, Repairs, WriterStart,
+};
+use flotilla_types::{PartitionId, TopicId};
 use tokio::time::{Instant, timeout_at};
 
 use super::archiver::{Archiver, Findings, RoundError};

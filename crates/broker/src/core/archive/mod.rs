@@ -133,7 +133,7 @@ impl NodeArchive {
             Ok(read) => Ok(FoundCopy::Intact(committed(read))),
             Err(error) if error.is_loss() => {
                 self.note_failed_read(id, offsets.start, &error);
-                let lost = in_time(self.reader.lost_with(&owner, id, offsets)).await?;
+                let lost = in_time(self.reader.lost_with(&owner, id, offsets, &error)).await?;
                 Ok(FoundCopy::Lacking(Offset::new(lost.end)))
             }
             Err(error) => Err(error),
@@ -168,7 +168,8 @@ impl NodeArchive {
         self.conditions
             .raise_for("archive-unreadable", "", message, REPORTED_FOR);
         if error.is_loss()
-            && let Ok(lost) = in_time(self.reader.lost_with(&owner_of(state), id, offsets)).await
+            && let Ok(lost) =
+                in_time(self.reader.lost_with(&owner_of(state), id, offsets, error)).await
         {
             let lost = Offset::new(lost.start)..Offset::new(lost.end);
             return lost_records(state, id, lost, &error.to_string());

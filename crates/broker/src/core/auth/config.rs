@@ -29,6 +29,10 @@ pub struct BootstrapKey {
 }
 
 impl BootstrapKey {
+    pub(crate) const fn id(&self) -> &ApiKeyId {
+        &self.id
+    }
+
     pub fn of(key: &ApiKey) -> Self {
         Self {
             id: key.id(),

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use flotilla_client::ErrorReason;
 use flotilla_client::admin::{TopicDescription, TopicPartition};
 use flotilla_client::internal::list_lagging_replicas;
-use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, NodeId, PartitionName, TopicName};
+use flotilla_client::{
+    Client, ClientError, ErrorCode, ErrorReason, NewTopic, NodeId, PartitionName, TopicName,
+};
 use futures::FutureExt;
 use tokio::sync::OnceCell;
 
@@ -261,6 +262,7 @@ async fn find_one(
     match client.admin().describe_topic(&name).await {
         // Producers keep their records until the promotion, and would drop those of a topic that no longer exists.
         Err(error) if error.reason() == Some(ErrorReason::ClusterStandby) => {
+            call.session.turn_away(&call.client_id);
             Err(KafkaError::LEADER_NOT_AVAILABLE)
         }
         Err(error) if error.code() == ErrorCode::UnknownTopic => {

@@ -1,4 +1,4 @@
-//! Sends the clients of a cluster that hands over or is retired back to their bootstrap address, which leads to its successor.
+//! Sends the clients of a standby, or of a cluster that hands over or is retired, back to their bootstrap address.
 //!
 //! Kafka's clients stay with the brokers that they know for as long as these respond. Two things move them: a closed connection,
 //! if a load balancer has the advertised address, and `REBOOTSTRAP_REQUIRED` in a response to Metadata (KIP-1102). Only clients

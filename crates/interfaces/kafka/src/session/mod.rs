@@ -15,8 +15,7 @@ mod transaction;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flotilla_client::internal::kafka_transactions::{CheckSupportRequest, KafkaTransactions};

@@ -11,8 +11,6 @@ use flotilla_types::{NodeId, RaftGroupId};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
-use openraft::LogIdOptionExt;
-use openraft::RPCTypes;
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
@@ -24,6 +22,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use openraft::{LogIdOptionExt, RPCTypes};
 
 use super::append_run::AppendRun;
 use super::connection::{ConnectionError, PeerConnection};

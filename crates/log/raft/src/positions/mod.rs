@@ -535,8 +535,13 @@ pub(crate) async fn first_record(
     let mut walk = Walk::new(index, offset);
     while walk.index <= applied {
         if let Some(kept) = walk.advance(log, cell, applied, ever).await? {
-            return Ok(kept.appended_at.map(|time| (kept.offset, time)));
+            let first = walk.damaged_offset().unwrap_or(kept.offset);
+            return Ok(kept.appended_at.map(|time| (first, time)));
         }
     }
-    Ok(None)
+    // Damaged records are not later than the clock of the partition.
+    let damaged = walk
+        .damaged_offset()
+        .filter(|first| *first < published.high_watermark);
+    Ok(damaged.map(|first| (first, cell.with_state(PartitionState::now))))
 }

@@ -26,6 +26,11 @@ impl Walk {
         }
     }
 
+    /// Where the damaged records begin, if some were passed since the last batch.
+    pub(super) fn damaged_offset(&self) -> Option<Offset> {
+        self.damaged.map(|_| self.offset)
+    }
+
     /// Continues at a batch that is known to be too old.
     pub(super) fn skip_to(&mut self, row: IndexRow) {
         if row.index > self.index {

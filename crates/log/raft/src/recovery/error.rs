@@ -38,7 +38,8 @@ pub enum RecoveryError {
     )]
     NotAMember { node: NodeId },
     #[error(
-        "the metadata in this directory is damaged or incomplete: recover the other survivors without this node"
+        "the metadata in this directory is damaged or incomplete: recover the other survivors without this node. \
+         If there are none, start with an empty directory and run `flotilla restore`"
     )]
     DamagedMetadata,
     #[error(

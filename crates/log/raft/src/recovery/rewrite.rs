@@ -10,8 +10,7 @@ use super::plan::{Continuation, Plan, log_id};
 use crate::codec::{encode_log_id, encode_vote, to_log_id, to_stored};
 use crate::log_store::{completion, wait};
 use crate::rows::{APPLIED, Image, REPLACEMENT, address_key, exclusion_key, parked_key};
-use crate::type_config::Command;
-use crate::type_config::{Entry, Payload, Vote};
+use crate::type_config::{Command, Entry, Payload, Vote};
 
 struct Rewriter<'a> {
     storage: &'a Storage,

@@ -1,14 +1,14 @@
 //! What a cluster knows about its archive, and cannot keep in it. From format level 3 on.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_types::TopicId;
 use minicbor::{Decode, Encode};
 
-use super::{FormatLevel, MetadataChange, MetadataOutcome, MetadataState};
-use super::{RepairCommand, Repairs, Topic};
+use super::{
+    FormatLevel, MetadataChange, MetadataOutcome, MetadataState, RepairCommand, Repairs, Topic,
+};
 
 /// A leader that was replaced may still write one point, so the earlier writers are remembered.
 const WRITERS_MAX: usize = 8;

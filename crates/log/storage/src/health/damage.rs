@@ -83,17 +83,17 @@ impl Damage {
         ranges.find(|range| range.contains(&index)).cloned()
     }
 
-    /// The last entry of each examined range.
-    pub(crate) fn range_ends(&self, group: RaftGroupId) -> Vec<LogIndex> {
+    /// The entry that was found first, and the last entry of each examined range.
+    pub(crate) fn places(&self, group: RaftGroupId) -> Vec<LogIndex> {
         let state = self.state.lock();
-        let ranges = state
-            .damaged
-            .get(&group)
-            .map_or(&[][..], |known| &known.ranges);
-        ranges
+        let Some(known) = state.damaged.get(&group) else {
+            return Vec::new();
+        };
+        let ends = known
+            .ranges
             .iter()
-            .map(|range| LogIndex::new(range.end.get() - 1))
-            .collect()
+            .map(|range| LogIndex::new(range.end.get() - 1));
+        ends.chain(known.first_error.damaged_entry()).collect()
     }
 
     /// The last damaged entry of a log that begins at `start`. Damage that is entirely before it is forgotten.

@@ -32,6 +32,8 @@ const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 /// The smallest unit that a file system writes.
 const PAGE_BYTES: usize = 4 << 10;
+/// The directory beside the database that keeps abandoned segments.
+const DAMAGED: &str = "damaged";
 /// Maximum number of files that are abandoned at one start. If there are more, the cause is not a damaged file.
 const GIVEN_UP_MAX: usize = 64;
 
@@ -41,6 +43,7 @@ pub(crate) fn open(
     dir: &Path,
     families: impl Fn() -> Vec<ColumnFamilyDescriptor>,
 ) -> Result<DB, rocksdb::Error> {
+    set_returned_aside(dir);
     let mut lenient = options.clone();
     lenient.set_paranoid_checks(false);
     for _ in 0..GIVEN_UP_MAX {
@@ -99,12 +102,34 @@ fn set_aside(db: &DB, name: &str) {
         Ok(()) => {
             tracing::info!(path = %path.display(), "the damaged segment is kept until its replicas are rebuilt")
         }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            // The name shows later that a file was put back.
+            let _ = fs::write(path, []);
+        }
         Err(error) => tracing::warn!(file = name, %error, "cannot keep the damaged segment"),
     }
 }
 
+/// RocksDB would delete an abandoned segment that an operator has put back, which may be its last copy.
+fn set_returned_aside(dir: &Path) {
+    let abandoned = fs::read_dir(dir.with_file_name(DAMAGED))
+        .into_iter()
+        .flatten()
+        .flatten();
+    for file in abandoned {
+        let (returned, path) = (dir.join(file.file_name()), file.path());
+        // A link, because the whole database may have been put back.
+        if returned.exists()
+            && fs::remove_file(&path).is_ok()
+            && fs::hard_link(returned, &path).is_ok()
+        {
+            tracing::warn!(path = %path.display(), "a segment that was removed as damaged has been put back: it is kept, but not used");
+        }
+    }
+}
+
 pub(super) fn damaged_directory(db: &DB) -> PathBuf {
-    db.path().with_file_name("damaged")
+    db.path().with_file_name(DAMAGED)
 }
 
 /// Whether the file has changed or is missing. Other errors may be temporary: too many open files, a failing disk.

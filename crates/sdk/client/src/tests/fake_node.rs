@@ -432,6 +432,13 @@ impl TopicAdmin for FakeNode {
         Err(Status::unimplemented("the fake keeps its records"))
     }
 
+    async fn give_up_records(
+        &self,
+        _request: Request<v1::GiveUpRecordsRequest>,
+    ) -> Result<Response<v1::GiveUpRecordsResponse>, Status> {
+        Err(Status::unimplemented("the fake keeps its records"))
+    }
+
     async fn validate_topic_change(
         &self,
         _request: Request<v1::ValidateTopicChangeRequest>,

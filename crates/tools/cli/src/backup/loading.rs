@@ -4,9 +4,9 @@ use std::convert::Infallible;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use flotilla_archive::add_damage;
 use flotilla_archive::{
-    ArchiveStore, Damage, Load, Point, SavedTopic, describe_damage, image_parts, load_topics,
+    ArchiveStore, Damage, Load, Point, SavedTopic, add_damage, describe_damage, image_parts,
+    load_topics,
 };
 use flotilla_client::internal::backups::{
     Backups, BeginRestoreResponse, LoadCoordinatorRequest, LoadPartitionRequest,

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_archive::{
-    ArchiveLocation, ArchiveStore, Point, find_absent, image_parts, points, read_blob,
-    restored_topic,
+    ArchiveLocation, ArchiveStore, Damage, Point, ReaderReport, find_absent, image_parts, points,
+    read_blob, reports, restored_topic,
 };
-use flotilla_archive::{Damage, ReaderReport, reports};
 use flotilla_client::admin::ArchiveState;
 use flotilla_client::internal::backups::{
     Backups, BeginRestoreRequest, CancelRestoreRequest, DescribeRestoreRequest,

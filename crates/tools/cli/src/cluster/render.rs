@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_api_json::{MoveBody, ReplicaBody};
-use flotilla_client::admin::ArchiveRole;
-use flotilla_client::admin::{ReplicaLag, ReplicatedGroup, Replication};
+use flotilla_client::admin::{ArchiveRole, ReplicaLag, ReplicatedGroup, Replication};
 use flotilla_client::{NodeDescription, NodeHoldings, NodeId, PartitionDescription};
 use serde::Serialize;
 

@@ -74,6 +74,11 @@ pub(crate) enum NodeError {
     OpenGroup(#[from] OpenGroupError),
     #[error("cannot complete the recovery from a lost majority")]
     Recovery(#[from] flotilla_raft::recovery::RecoveryError),
+    #[error(
+        "the metadata in the data directory is damaged, and the log above names the file. If a majority of the other nodes runs, see \
+         \"Replace a disk\" in the runbooks. Otherwise start with an empty directory, and run `flotilla restore --from URL`"
+    )]
+    DamagedMetadata,
     #[error("stopped before the recovery was complete; it continues at the next start")]
     StoppedInRecovery,
     /// A failure while the node was running.

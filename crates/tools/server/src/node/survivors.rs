@@ -64,7 +64,10 @@ pub(super) async fn complete_recovery(
         let mut serving = JoinSet::new();
         loop {
             tokio::select! {
-                completed = &mut completing => break completed?,
+                completed = &mut completing => match completed {
+                    Err(RecoveryError::DamagedMetadata) => return Err(NodeError::DamagedMetadata),
+                    completed => break completed?,
+                },
                 () = &mut stop => return Err(NodeError::StoppedInRecovery),
                 Some(_) = serving.join_next() => {}
                 Some(Ok(connection)) = incoming.next() => {

@@ -8,8 +8,7 @@ use flotilla_protocol::v1;
 use flotilla_state::metadata::{FormatLevel, MetadataState, Promotion};
 
 use super::error::{PromotionError, Refusal};
-use crate::api::backups::probe_nodes;
-use crate::api::backups::{Adoption, Promoting, obstacles_to_promotion};
+use crate::api::backups::{Adoption, Promoting, obstacles_to_promotion, probe_nodes};
 use crate::controllers::archive::archiver::Archiver;
 use crate::controllers::archive::checking::node_problems;
 use crate::controllers::archive::differences::{Differences, Primary, Standby};

@@ -26,8 +26,7 @@ use futures::FutureExt;
 
 use self::choice::{Choice, choose};
 pub(super) use self::choice::{compare_nodes, examine_metadata};
-use self::error::Refusal;
-use self::error::{PromotionError, shortened};
+use self::error::{PromotionError, Refusal, shortened};
 use self::loader::Loader;
 use super::archiver::Archiver;
 use crate::api::backups::Adoption;
@@ -172,14 +171,17 @@ impl Promoter<'_> {
         Ok(())
     }
 
-    /// Returns the warnings. What only stops working does not keep the cluster from accepting writes.
+    /// Returns the warnings. What only stops working cancels a handover, but does not keep a failover from accepting writes.
     async fn compare_settings(&self) -> Result<Vec<String>, PromotionError> {
         let (_, differences) =
             compare_nodes(self.archiver, &self.choice.point, &self.choice.primary).await;
-        if !differences.exposures.is_empty() && !self.choice.accepts_problems {
-            return Err(Refusal::Problems(differences.exposures).into());
+        let is_refused = !differences.exposures.is_empty()
+            || self.request.handed_over_by.is_some() && !differences.problems.is_empty();
+        let found = [differences.exposures, differences.problems].concat();
+        if is_refused && !self.choice.accepts_problems {
+            return Err(Refusal::Problems(found).into());
         }
-        Ok([differences.exposures, differences.problems].concat())
+        Ok(found)
     }
 
     async fn require_silence(&self) -> Result<(), PromotionError> {
