@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, Producer  # type: ignore[import-not-found, unused-ignore]
 
 CATCH_UP_SECONDS_MAX = 90
 

@@ -71,11 +71,11 @@ class Takeover:
                 return writers[0].cluster
             if not self.remedy and statuses[1].get("role") == "standby" and self._follow_advice():
                 deadline = time.time() + RECOVERY_SECONDS_MAX
-        if writers := [writer for writer in self.writers.values() if writer.has_written_since(deadline - 1)]:
+        writers = [writer for writer in self.writers.values() if writer.has_written_since(deadline - 1)]
+        if len(writers) == 1 and self.is_handover and command.poll() is None:
             # The command still waits, as for the check of a slow archive, but clients are served.
-            if len(writers) == 1 and self.is_handover:
-                command.wait(COMMAND_SECONDS_MAX)
-                return self._await_writer(command)
+            command.wait(COMMAND_SECONDS_MAX)
+            return self._await_writer(command)
         raise RunError(f"no single cluster accepts writes, and no status names a command: {self._statuses()}")
 
     def _statuses(self) -> str:

@@ -49,8 +49,8 @@ class Deployment:
                 self.network = Zones(options.nodes, self.directory, guardian, cleanup) if options.zones else Loopback(guardian, cleanup)
             self.clients = self.network.clients
             self._credentials: Path = beside._credentials if beside else self.directory
-            self._port_offset = next(beside._port_offsets) if beside else 0
-            self._port_offsets = itertools.cycle(PORT_OFFSETS)
+            self._port_offset: int = next(beside._port_offsets) if beside else 0
+            self._port_offsets: Iterator[int] = itertools.cycle(PORT_OFFSETS)
             self.certificates = Certificates(self._credentials / "certificates", options.certificate_days)
             self.admin = self.caller(BOOTSTRAP)
             self.team = self.caller(TEAM)
