@@ -25,6 +25,8 @@ export interface components {
         ArchiveBody: {
             /** Format: int64 */
             archived_bytes: number;
+            /** Format: int32 */
+            check_percent?: number | null;
             /** Format: int64 */
             errors: number;
             /** Format: int64 */
@@ -40,10 +42,13 @@ export interface components {
             /** Format: int64 */
             requests: number;
             role?: string | null;
+            standbys: components["schemas"]["StandbyBody"][];
             state: string;
+            unloaded_topics: components["schemas"]["UnloadedTopicBody"][];
             url?: string | null;
             /** Format: int64 */
             waiting_bytes: number;
+            warnings: string[];
         };
         ArchivedPartitionBody: {
             /** Format: int64 */
@@ -972,6 +977,12 @@ export interface components {
             release?: components["schemas"]["ReleaseBody"][] | null;
             renew?: string[] | null;
         };
+        StandbyBody: {
+            id: string;
+            /** Format: int64 */
+            silent_ms: number;
+            state: string;
+        };
         StartRetriesBody: {
             all?: boolean | null;
             positions?: string[] | null;
@@ -1224,6 +1235,11 @@ export interface components {
             /** Format: int32 */
             partition: number;
             reason: string;
+        };
+        UnloadedTopicBody: {
+            /** Format: int64 */
+            bytes: number;
+            topic: string;
         };
         /** VerificationBody */
         Verification: {

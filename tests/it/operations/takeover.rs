@@ -202,11 +202,10 @@ async fn failback_restores_replicas_and_records() {
         (503, 200)
     );
     assert_eq!(status_of(&east, "/readyz").await, 200);
-    let findings = command(&west, "doctor").await;
-    assert!(
-        findings.contains("archive load --all") && !findings.contains("again"),
-        "{findings}"
-    );
+    wait_for(&west, "doctor", |printed| {
+        printed.contains("archive load --all") && !printed.contains("again")
+    })
+    .await;
     east.kill_all();
 
     phase("hand back");

@@ -150,7 +150,7 @@ const SECTIONS: &[(&str, &str)] = &[
     (
         "Replicated log",
         "CHECKPOINT_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_BYTES OFFSET_INDEX_INTERVAL_ENTRIES \
-         METADATA_COMMAND_BYTES_MAX TRANSACTION_PARTS_MAX",
+         METADATA_COMMAND_BYTES_MAX TRANSACTION_PARTS_MAX VOTERS_MIN",
     ),
     (
         "Backups and the archive",

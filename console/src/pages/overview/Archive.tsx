@@ -31,7 +31,10 @@ export function Archive() {
                 label="State"
                 value={archive.state}
                 tone={TONES[archive.state]}
-                note={archive.node != null && `${archive.role === 'standby' ? 'read' : 'written'} by node ${archive.node}`}
+                note={
+                  archive.node != null &&
+                  `${archive.role === 'standby' ? 'read' : 'written'} by node ${archive.node}`
+                }
               />
               <Stat
                 label="Age of the recovery point"

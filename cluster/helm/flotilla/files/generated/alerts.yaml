@@ -153,8 +153,24 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Node {{ $labels.instance }} has found damaged data'
-          description: 'It is rebuilt from the other nodes. Replace the disk if this happens again. Run `flotilla doctor`.'
+          description: 'It is rebuilt or repaired from another copy. Replace the disk if this happens again. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#slow-or-failing-disks'
+      - alert: FlotillaReplicaDamaged
+        expr: flotilla_node_conditions{kind="replica-damaged"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: 'A damaged replica on node {{ $labels.instance }} is not repaired yet'
+          description: 'Some of its records are read from their only other copy. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#damaged-replicas'
+      - alert: FlotillaRecordsUnreadable
+        expr: flotilla_node_conditions{kind="records-unreadable"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Damaged records on node {{ $labels.instance }} have no readable copy'
+          description: 'Consumers stop at these records. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#damaged-replicas'
       - alert: FlotillaProduceSlow
         expr: histogram_quantile(0.99, sum by (cluster, le) (rate(flotilla_broker_produce_seconds_bucket[5m]))) > 0.5
         for: 10m
@@ -196,6 +212,22 @@ groups:
           summary: 'Records that are only in the archive cannot be read'
           description: 'Their consumers get errors. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#archive'
+      - alert: FlotillaCannotTakeOver
+        expr: flotilla_node_takeover_problems > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} could not take over all work and clients'
+          description: 'It lacks a secret, a certificate or an allowed network. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#takeover'
+      - alert: FlotillaStandbyGone
+        expr: max by (cluster) (flotilla_node_conditions{kind="standby-gone"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A standby no longer reports to its primary'
+          description: 'A failover may have no cluster to go to. Run `flotilla archive status`.'
+          runbook_url: 'docs/runbooks.md#takeover'
       - alert: FlotillaTieringStopped
         expr: max by (cluster) (flotilla_node_conditions{kind="tiering-stopped"}) > 0
         for: 15m
