@@ -11,6 +11,7 @@ use flotilla_state::metadata::{
 };
 use flotilla_types::{ErrorCode, TopicId};
 
+use crate::core::archive;
 use crate::core::node::Node;
 
 const RETIRED: &str = "another cluster has taken over the archive of this one, which is retired and can only be read: \
@@ -149,9 +150,10 @@ impl Node {
             _ if self.is_standby() => Some("the cluster is a standby"),
             standing if standing.accepts_writes() && !self.has_unnoticed_successor(&state) => {
                 // Another cluster may be the writer.
+                let level = state.format_level();
                 let is_unproven = self.archive.is_some()
-                    && state.format_level() >= ArchiveInfo::LEVEL
-                    && state.archive_info().writers.is_empty();
+                    && (level < archive::LEVEL
+                        || level >= ArchiveInfo::LEVEL && state.archive_info().writers.is_empty());
                 is_unproven.then_some("the cluster has never written to its archive")
             }
             ArchiveStanding::Closing | ArchiveStanding::Closed => Some("the cluster hands over"),

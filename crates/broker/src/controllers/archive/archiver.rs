@@ -12,6 +12,7 @@ use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::latest_point::LatestPoint;
 use super::{checking, handover, reports, standby, writing};
 use crate::api::Api;
 use crate::api::archive::{Progress, PromotionState};
@@ -29,6 +30,7 @@ pub(super) struct Archiver<'a> {
     pub(super) findings: Mutex<Findings>,
     /// On a standby: the damage that it has found in the points of the primary.
     pub(super) followed_damage: Mutex<Vec<Damage>>,
+    pub(super) latest_followed: LatestPoint,
     /// On a standby: the key and the content of the last metadata that it has read. The archive has only one copy.
     pub(super) followed_metadata: Mutex<Option<(String, Bytes)>>,
     /// The last point that this cluster has seen while it may not write.
@@ -95,6 +97,7 @@ pub(super) async fn run(api: &Api) {
             writer_id: rand::random::<u64>().max(1),
             findings: Mutex::default(),
             followed_damage: Mutex::default(),
+            latest_followed: LatestPoint::default(),
             followed_metadata: Mutex::default(),
             seen_point: AtomicU64::default(),
         };

@@ -6,6 +6,7 @@ mod checking;
 mod differences;
 mod expiry;
 mod handover;
+mod latest_point;
 mod offloading;
 mod opening;
 mod promotion;

@@ -126,6 +126,8 @@ async fn follow(archiver: &Archiver<'_>) {
             progress.missing = verified.point.as_ref().map(|point| point.missing.clone());
             let mut problems = differences.exposures;
             problems.extend(verified.problems(archiver.api.node.state().origin()));
+            let last = verified.point.as_deref();
+            problems.extend(last.and_then(|last| archiver.latest_followed.problem_with(last)));
             progress.standby_problems = Some(problems);
             progress.standby_shortcomings = differences.problems;
             progress.standby_warnings = differences.warnings;
@@ -178,6 +180,7 @@ impl Verified {
             (self.metadata_problems, self.primary) = examine_metadata(archiver, &point).await?;
             self.compared_versions = compared;
         }
+        archiver.latest_followed.note(&point);
         self.number = head.number;
         self.point = Some(point);
         Ok(())

@@ -62,7 +62,7 @@ impl Node {
             return Ok(());
         }
         let message = format!(
-            "not all nodes support {feature} yet: upgrade the nodes of the earlier release"
+            "not all nodes support {feature} yet: upgrade the nodes of the earlier release, and start those that have never run"
         );
         Err(ApiError::new(ErrorCode::Overloaded, message))
     }

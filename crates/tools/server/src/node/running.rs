@@ -15,7 +15,7 @@ use flotilla_net::{Keyring, OutboundClient, Port, PortKind, Security, Source};
 use flotilla_otlp::Tracer;
 use flotilla_raft::{Metadata, RaftConfig, RaftNode};
 use flotilla_storage::{Storage, WritePressure};
-use flotilla_types::NodeId;
+use flotilla_types::{NodeId, RaftGroupId};
 use futures::{Stream, TryStreamExt};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -235,7 +235,12 @@ async fn open_metadata(
         signal.remove()?;
     }
     status.starting("opening the metadata group");
-    let metadata = raft.open_metadata(first_voters(config)).await?;
+    let metadata = match raft.open_metadata(first_voters(config)).await {
+        Err(_) if raft.damaged_replicas().contains(&RaftGroupId::METADATA) => {
+            return Err(NodeError::DamagedMetadata);
+        }
+        opened => opened?,
+    };
     // This must follow `open_metadata`, because the node sends the identity of its cluster to the peers.
     for (peer, address) in &others {
         raft.set_peer(*peer, address, None);

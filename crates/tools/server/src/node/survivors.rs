@@ -42,6 +42,7 @@ pub(super) async fn is_recovery_pending(
             directory: config.storage.data_dir.clone(),
             source,
         },
+        RecoveryError::DamagedMetadata => NodeError::DamagedMetadata,
         other => other.into(),
     })
 }
@@ -64,10 +65,7 @@ pub(super) async fn complete_recovery(
         let mut serving = JoinSet::new();
         loop {
             tokio::select! {
-                completed = &mut completing => match completed {
-                    Err(RecoveryError::DamagedMetadata) => return Err(NodeError::DamagedMetadata),
-                    completed => break completed?,
-                },
+                completed = &mut completing => break completed?,
                 () = &mut stop => return Err(NodeError::StoppedInRecovery),
                 Some(_) = serving.join_next() => {}
                 Some(Ok(connection)) = incoming.next() => {

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use flotilla_broker::{AllWork, TakeoverChecker, TakeoverProblem};
 use flotilla_cdc::CaptureConfig;
 use flotilla_client::Client;
-use flotilla_net::Keyring;
+use flotilla_net::{Keyring, expiry};
 use flotilla_push::PushConfig;
 use futures::FutureExt;
 
+use super::certificates;
 use crate::config::{PartialAddress, ServerConfig};
 
 /// The hosts to which this node sends clients, and its certificates.
@@ -49,7 +50,13 @@ impl Advertised {
             ),
             is_certain: true,
         };
-        missing.map(problem).collect()
+        let expired = certificates::own_expiry().filter(|own| own.at < expiry::now());
+        let expired = expired.map(|_| TakeoverProblem {
+            subject: "encrypted connections".to_owned(),
+            reason: "its certificate has expired".to_owned(),
+            is_certain: true,
+        });
+        missing.map(problem).chain(expired).collect()
     }
 }
 

@@ -51,6 +51,7 @@ pub(super) async fn choose(
         read => read?,
     };
     let mut problems = point_problems(head, &point);
+    problems.extend(archiver.latest_followed.problem_with(last));
     let (metadata_problems, primary) = examine_metadata(archiver, &point).await?;
     problems.extend(metadata_problems);
     // After the takeover, a refusal would leave no cluster that accepts writes.

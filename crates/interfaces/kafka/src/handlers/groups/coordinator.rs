@@ -6,6 +6,7 @@ use std::collections::HashSet;
 use flotilla_client::Client;
 use flotilla_client::internal::group_names::name_of;
 use flotilla_client::kafka_groups::GroupSummary;
+use flotilla_types::internal_names::PREFIX;
 use flotilla_types::partition_of_key;
 
 use super::describe::group_type;
@@ -32,6 +33,7 @@ pub(in crate::handlers) async fn find(
     let only_key = (version <= 3).then(|| request.string()).transpose()?;
     let kind = if version >= 1 { request.i8()? } else { GROUP };
     let brokers = match kind {
+        GROUP | TRANSACTION if is_misdirected(call, client).await => Err(unavailable()),
         GROUP | TRANSACTION => Brokers::read(call, client).await.map_err(|_| unavailable()),
         _ => Err(ResponseError::new(
             KafkaError::INVALID_REQUEST,
@@ -70,6 +72,22 @@ pub(in crate::handlers) async fn find(
     }
     response.end();
     Ok(())
+}
+
+/// Whether the client has nothing to read in a cluster that is superseded, such as a standby. It would stay with its coordinator.
+async fn is_misdirected(call: &Call, client: &Client) -> bool {
+    if !call.session.local.is_superseded() {
+        return false;
+    }
+    let topics = client.admin().describe_topics(&[]).await;
+    let is_empty = topics.is_ok_and(|topics| {
+        let mut topics = topics.into_iter();
+        topics.all(|(name, _)| name.as_str().starts_with(PREFIX))
+    });
+    if is_empty {
+        call.session.turn_away(&call.client_id);
+    }
+    is_empty
 }
 
 pub(in crate::handlers) async fn list(
