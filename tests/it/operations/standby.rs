@@ -207,9 +207,10 @@ async fn failover_resumes_capture_without_a_gap() {
     }
 
     phase("the failover");
+    // The standby may have verified the lost point.
     expect(
         &standby,
-        "standby promote --take-over",
+        "standby promote --take-over --accept-problems",
         "acknowledged before",
     )
     .await;
