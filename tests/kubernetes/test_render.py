@@ -96,6 +96,8 @@ class Releases(unittest.TestCase):
         for name, old in by_name(map(json.loads, lines)).items():
             if old["kind"] == "Job":
                 del old["metadata"]["name"]
+                # Like the checksum below, the text of node.sh changes with the release. Its arguments must not.
+                container(old)["command"] = [word for word in container(old)["command"] if not word.startswith("#!/bin/sh")]
             if old["kind"] == "StatefulSet":
                 del old["spec"]["template"]["metadata"]["annotations"]["checksum/scripts"]
                 for claim in old["spec"]["volumeClaimTemplates"]:
