@@ -377,6 +377,16 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaSubscriptionLag"}', value: 1}]
+  - name: FilterFails
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_push_undecided_messages_total{subscription="skips",action="skip"}', values: '0+1x60'}
+      - {series: 'flotilla_push_undecided_messages_total{subscription="corrected",action="skip"}', values: '5x60'}
+      - {series: 'flotilla_push_undecided_messages_total{subscription="keeps",action="dead-letter"}', values: '0+1x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="FlotillaFilterFails"}', value: 1}]
   - name: QueueLeasesExpire
     interval: 1m
     input_series:

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_cdc_config::limits::RENAMING_BYTES_MAX;
 use flotilla_cdc_config::{ConnectorSettings, Properties, Renaming};
-use flotilla_filter::{Facts, Filter};
+use flotilla_filter::{Facts, Filter, KeyFormat};
 use flotilla_types::Timestamp;
 use libfuzzer_sys::fuzz_target;
 use peak_alloc::PeakAlloc;
@@ -45,10 +45,12 @@ fn filter(expression: &str, message: &str) {
         offset: 0,
         publish_time: Timestamp::from_millis(0),
         key: None,
+        key_format: KeyFormat::Text,
         headers: &[],
         value: Some(message.as_bytes()),
+        value_type: None,
     };
-    let _ = filter.evaluate(&facts);
+    let _ = filter.evaluate(&facts, || false);
 }
 
 fn connector(expression: &str, name: &str) {

@@ -27,6 +27,8 @@ export interface Configurable {
   describe: Call<{ config: Config }>;
   /** A null value restores the default. */
   change: (config: Record<string, string | null>) => Call;
+  /** What the response to a change adds to its report. */
+  remark?: (response: unknown) => string;
   /** Warns of a consequence that cannot be undone. The user must then type the name of the cluster. */
   warning?: (key: string) => string | undefined;
 }
@@ -123,7 +125,7 @@ export function settingChange(owner: Configurable, shown?: { key: string; value:
         isDestructive: warning !== undefined,
         basis: present,
         call: owner.change({ [key]: value }),
-        report: () => `Changed ${key} of ${owner.name}.`,
+        report: (response) => `Changed ${key} of ${owner.name}.${owner.remark?.(response) ?? ''}`,
       };
     },
   };

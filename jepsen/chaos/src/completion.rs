@@ -17,13 +17,15 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::accounting::Account;
 use crate::captured::CapturedTopic;
 use crate::fault::FaultKind;
 use crate::final_phase::read_each;
 use crate::payload::decode;
 use crate::recorder::Recorder;
 use crate::workload::{
-    REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, queues, services, transactions,
+    FILTERING_SUBSCRIPTION, REPEATED_MAX, SUBSCRIPTION, Workload, WorkloadContext, queues,
+    services, transactions,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -96,6 +98,55 @@ pub(crate) async fn run(
         }
     }
     Ok(())
+}
+
+/// Compares the totals of each subscription with its topic, after [`run`]. Returns the differences. No node may have run an earlier
+/// release, which does not count.
+///
+/// # Errors
+/// If a client cannot be created.
+pub(crate) async fn check_totals(
+    context: &WorkloadContext,
+    recorder: &Recorder,
+    workloads: &[Workload],
+    timeout: Duration,
+    mut say: impl FnMut(&str) + Send,
+) -> anyhow::Result<Vec<String>> {
+    let completion = Completion {
+        client: context.client()?,
+        recorder: recorder.clone(),
+        deadline: Instant::now() + timeout,
+    };
+    let mut differences = Vec::new();
+    if !completion.deleted_partitions().is_empty() {
+        say("the totals of subscriptions are not checked, because a fault has deleted records");
+        return Ok(differences);
+    }
+    let mut names = Vec::new();
+    for &workload in workloads {
+        if workload == Workload::Subscriptions {
+            names.push(WorkName::parse(SUBSCRIPTION)?);
+            names.push(WorkName::parse(FILTERING_SUBSCRIPTION)?);
+        } else if matches!(workload, Workload::Queues | Workload::ShareGroups) {
+            names.push(queues::name(workload)?);
+        }
+    }
+    for name in names {
+        match completion.accounts(&name).await {
+            Some((reported, expected)) if reported == expected => {
+                say(&format!(
+                    "subscription {name} has counted exactly: {reported:?}"
+                ));
+            }
+            Some((reported, expected)) => differences.push(format!(
+                "subscription {name} reports {reported:?}, but its topic has {expected:?}"
+            )),
+            None => differences.push(format!(
+                "subscription {name} has not finished its messages, so its totals are unknown"
+            )),
+        }
+    }
+    Ok(differences)
 }
 
 struct Completion {
@@ -186,6 +237,25 @@ impl Completion {
             sleep(POLL_INTERVAL).await;
         }
         open
+    }
+
+    /// What a subscription reports and what its topic has, as soon as these are equal, or else at the deadline.
+    async fn accounts(&self, name: &WorkName) -> Option<(Account, Account)> {
+        let mut latest = None;
+        loop {
+            let admin = self.client.admin();
+            if let Ok(subscription) = admin.describe_subscription_with_details(name).await
+                && let Some(reported) = Account::reported(&subscription)
+                && let Ok(records) = self.read_partitions(&subscription.work.topic).await
+            {
+                latest = Some((reported, Account::expected(&subscription, &records)));
+            }
+            let is_exact = latest.is_some_and(|(reported, expected)| reported == expected);
+            if is_exact || !self.has_time() {
+                return latest;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn state_of(&self, name: &WorkName) -> Option<SubscriptionState> {

@@ -13,6 +13,7 @@
 //! an operator who replaces nodes that are lost or refuse to start. [`ContainerWorld`] uses containers that are
 //! managed with compose. This crate uses the broker only through the public client and HTTP.
 
+mod accounting;
 mod availability;
 mod captured;
 mod completion;

@@ -110,6 +110,7 @@ pub async fn execute_run<W: World>(
     let (kinds, nodes) = (options.faults.clone(), world.node_count());
     let drawn = ScheduleOptions::new(options.seed, nodes, kinds, options.length);
     let schedule = Schedule::draw(&drawn);
+    let has_one_release = !world.is_upgrading().await;
     let mut nemesis = Nemesis::new(world, &context, &recorder);
     say(&format!(
         "{} faults in {:?}",
@@ -129,6 +130,11 @@ pub async fn execute_run<W: World>(
     // If the cluster did not recover, most reads fail, so a shorter timeout is sufficient.
     let timeout = FINAL_TIMEOUT / if breakdowns.is_empty() { 1 } else { 6 };
     read_results(world, &context, &recorder, &options, timeout, &mut say).await?;
+    if has_one_release {
+        let workloads = &options.workloads;
+        let checked = completion::check_totals(&context, &recorder, workloads, timeout, &mut say);
+        breakdowns.extend(checked.await?);
+    }
 
     breakdowns.extend(world.panics().await);
     let (world_after, summary) = (world.describe().await, world.summary().await);

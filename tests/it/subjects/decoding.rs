@@ -23,7 +23,7 @@ use crate::support::topics::{create, name};
 const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"amount","type":"int"}]}"#;
 const REFUND: &str = r#"syntax = "proto3"; message Refund { int32 amount = 1; }"#;
 
-async fn register(client: &Client, subject: &str, schema_type: &str, text: &str) -> u32 {
+pub(super) async fn register(client: &Client, subject: &str, schema_type: &str, text: &str) -> u32 {
     let request = RegisterSubjectVersionRequest {
         subject: subject.to_owned(),
         source: Some(SchemaSource {
@@ -37,7 +37,7 @@ async fn register(client: &Client, subject: &str, schema_type: &str, text: &str)
     registered.version.unwrap().id
 }
 
-fn framed(id: u32, body: &[u8]) -> Vec<u8> {
+pub(super) fn framed(id: u32, body: &[u8]) -> Vec<u8> {
     [&[0], &id.to_be_bytes()[..], body].concat()
 }
 
@@ -46,14 +46,14 @@ fn order(id: u32, amount: u8) -> Vec<u8> {
     framed(id, &[2 * amount])
 }
 
-async fn publish_values(client: &Client, values: &[&[u8]]) {
+pub(super) async fn publish_values(client: &Client, values: &[&[u8]]) {
     let records = values
         .iter()
         .map(|value| ProducerRecord::new(name("orders"), value.to_vec()));
     publish(client, records.collect()).await;
 }
 
-async fn bodies(endpoint: &Endpoint, count: usize) -> Vec<Vec<u8>> {
+pub(super) async fn bodies(endpoint: &Endpoint, count: usize) -> Vec<Vec<u8>> {
     until(&format!("{count} messages arrive"), TIMEOUT, async || {
         let received = endpoint.received().into_iter();
         let bodies: Vec<_> = received.map(|request| request.body).collect();

@@ -12,6 +12,7 @@ import { Notice } from '../../ui/Notice';
 import { Section } from '../../ui/Section';
 import { Stat, Stats } from '../../ui/Stats';
 import { FindingsAbout } from '../overview/Findings';
+import { FilterResults } from './FilterResults';
 import { Workers } from './Workers';
 
 type Attempt = Subscription['last_attempts'][number];
@@ -91,6 +92,7 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
           note={<a href={links[kindOf(subscription)](name, 'dead-letters')}>Show causes</a>}
         />
       </Stats>
+      <FilterResults subscription={subscription} />
       {hasWorkers && <Workers queue={subscription} />}
       <Charts>
         <HistoryChart title="Lag in messages" metric="subscription_lag_messages" name={name} unit="count" />
@@ -105,13 +107,23 @@ export function Delivery({ subscription }: { subscription: Subscription }) {
             rowKey={({ partition, offset, at, attempt }) => `${partition}/${offset}/${attempt}/${at}`}
           />
         ) : (
-          <Empty title="No attempts yet">
-            Publish a record to <a href={links.topic(topic)}>{topic}</a>,{' '}
-            {hasWorkers ? 'and start a worker' : 'or select “Test endpoint”'}.
-          </Empty>
+          <NoAttempts subscription={subscription} />
         )}
       </Section>
     </>
+  );
+}
+
+function NoAttempts({ subscription }: { subscription: Subscription }) {
+  const { topic, totals } = subscription;
+  if (totals && totals.delivered === 0 && (totals.filtered > 0 || subscription.filter_failure)) {
+    return <Empty title="No attempts yet">The filter has not selected any message.</Empty>;
+  }
+  return (
+    <Empty title="No attempts yet">
+      Publish a record to <a href={links.topic(topic)}>{topic}</a>,{' '}
+      {isQueue(subscription) ? 'and start a worker' : 'or select “Test endpoint”'}.
+    </Empty>
   );
 }
 

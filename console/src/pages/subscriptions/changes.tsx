@@ -23,6 +23,7 @@ import { oneLine, visible } from '../../format/text';
 import { links } from '../../routing/links';
 import { Facts } from '../../ui/Facts';
 import { Field, SelectField, TextField } from '../../ui/Field';
+import { trialReport } from './FilterResults';
 
 /** Access rules name a subscription as a group. */
 export const alterRight = (name: string): Right => ({ action: 'alter', resource: `group:${name}` });
@@ -95,7 +96,7 @@ const creation = (kind: 'subscription' | 'queue'): Change => ({
         </>
       ),
       call: createSubscription({ name, topic, endpoint, start, config }),
-      report: () => `Created the ${kindOf({ config })} ${name}.`,
+      report: (created) => `Created the ${kindOf({ config })} ${name}.${trialReport(created as Subscription)}`,
       destination: links[kindOf({ config })](name),
     };
   },
@@ -186,5 +187,6 @@ export function subscriptionSettings(name: string): Configurable {
     right: alterRight(name),
     describe: describeSubscription(name),
     change: (config) => changeSubscription(name, { config }),
+    remark: (changed) => trialReport(changed as Subscription),
   };
 }

@@ -21,6 +21,7 @@ export const SUBSCRIPTION_SETTINGS: SettingNotes = {
   max_redrives: { meaning: 'How often one dead letter can be redriven.' },
   ordering: { meaning: 'Which messages wait for each other: none, key or partition.' },
   filter: { meaning: 'CEL expression that selects the messages to deliver.' },
+  on_filter_error: { meaning: 'skip or dead-letter, for messages for which the filter fails.' },
   decode: { meaning: 'none, filter to decode records for the filter, or body to deliver JSON too.' },
   format: { meaning: 'plain, or cloudevents to add the headers of CloudEvents.' },
   signing_secrets: { meaning: 'Secrets that sign each request.' },

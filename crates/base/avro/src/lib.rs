@@ -14,6 +14,7 @@ mod parse;
 mod path;
 mod print;
 mod schema;
+mod shape;
 mod types;
 pub mod write;
 

@@ -1,6 +1,8 @@
 //! A parsed schema, and all that can be done with it.
 
-use std::ops::Range;
+use std::collections::BTreeMap;
+
+use flotilla_json::{DecimalSpan, Shape, Step};
 
 use crate::compare::{self, Incompatibility};
 use crate::decode::{self, DecodeError};
@@ -9,6 +11,7 @@ use crate::json::{KeyOrder, excerpt};
 use crate::limits::AVRO_REFERENCES_BYTES_MAX;
 use crate::parse::{ParseError, Parser};
 use crate::print::print;
+use crate::shape::shapes;
 use crate::types::{Kind, TypeId, Types};
 
 /// An Avro schema with the types of its references.
@@ -140,13 +143,30 @@ impl Schema {
         Ok(self.to_json_with_decimals(body, json_bytes_max)?.0)
     }
 
-    /// Like [`Self::to_json`], and tells where the JSON has the digits of decimals.
+    /// Like [`Self::to_json`], and tells where the JSON has decimals.
     pub fn to_json_with_decimals(
         &self,
         body: &[u8],
         json_bytes_max: usize,
-    ) -> Result<(String, Vec<Range<usize>>), DecodeError> {
+    ) -> Result<(String, Vec<DecimalSpan>), DecodeError> {
         decode::to_json(&self.types, self.root, body, json_bytes_max)
+    }
+
+    /// The name of a value's type, and whether its JSON is in a wrapper with this name. For a union, it is the name or the keyword
+    /// of the value's branch. `None` for another type without a name.
+    pub fn type_of(&self, body: &[u8]) -> Option<(&str, bool)> {
+        let root = &self.types[self.root];
+        let Kind::Union(branches) = &root.kind else {
+            return Some((self.name()?, false));
+        };
+        let index = decode::branch_index(body)?;
+        let branch = &self.types[*branches.get(index)?];
+        Some((branch.kind.label(), root.wraps(index)))
+    }
+
+    /// What the JSON has at `path`, for each type that a value can have. Decimals count as numbers.
+    pub fn shapes(&self, path: &[Step]) -> BTreeMap<String, Shape> {
+        shapes(&self.types, self.root, path)
     }
 
     /// Whether a value is nothing but bytes.

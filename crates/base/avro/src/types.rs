@@ -223,6 +223,13 @@ impl Declaration {
 }
 
 impl Record {
+    /// Whether this is Debezium's record for a decimal whose column has no fixed scale.
+    pub(crate) fn is_variable_scale_decimal(&self, types: &Types) -> bool {
+        self.declaration.name.full() == "io.debezium.data.VariableScaleDecimal"
+            && matches!(self.fields.as_slice(), [scale, value]
+                if matches!(types[scale.type_id].kind, Kind::Int) && matches!(types[value.type_id].kind, Kind::Bytes))
+    }
+
     /// The fields of this record that a reader's field matches, by its name or by an alias.
     pub(crate) fn sources<'a>(&'a self, reader: &'a Field) -> impl Iterator<Item = &'a Field> {
         std::iter::once(&reader.name)

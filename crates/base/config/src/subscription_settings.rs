@@ -15,7 +15,7 @@ const OFF: &str = "off";
 /// The endpoint in the [`SubscriptionConfig`] of a queue. Clients of earlier releases cannot list a subscription without one.
 const QUEUE_ENDPOINT: &str = "http://queue.invalid/";
 /// The keys that have an effect in a queue.
-const QUEUE_KEYS: [&str; 16] = [
+const QUEUE_KEYS: [&str; 17] = [
     "attempt_timeout_ms",
     "backoff_max_ms",
     "backoff_min_ms",
@@ -26,6 +26,7 @@ const QUEUE_KEYS: [&str; 16] = [
     IN_FLIGHT,
     "max_per_second",
     "max_redrives",
+    DeliveryOptions::ON_FILTER_ERROR_KEY,
     "ordering",
     "paused",
     "retry_delays_ms",

@@ -12,8 +12,8 @@ use crate::limits::{
     SUBSCRIPTION_IN_FLIGHT_MAX,
 };
 use crate::{
-    Decoding, DeliveryMode, DeliveryOrder, FixedHeader, MessageFormat, RetryPolicy,
-    SubscriptionSecret,
+    Decoding, DeliveryMode, DeliveryOrder, FilterErrorPolicy, FixedHeader, MessageFormat,
+    RetryPolicy, SubscriptionSecret,
 };
 
 const OFF: &str = "off";
@@ -39,6 +39,11 @@ pub(crate) const BACKOFF: Syntax<Duration> = Syntax::new(
 pub(crate) const DECODING: Syntax<Decoding> =
     Syntax::new("none, filter or body", Decoding::parse, |decoding| {
         decoding.as_str().to_owned()
+    });
+
+pub(crate) const FILTER_ERROR_POLICY: Syntax<FilterErrorPolicy> =
+    Syntax::new("skip or dead-letter", FilterErrorPolicy::parse, |policy| {
+        policy.as_str().to_owned()
     });
 
 pub(crate) const DELIVERY_MODE: Syntax<DeliveryMode> =

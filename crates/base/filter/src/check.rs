@@ -9,7 +9,7 @@ use crate::facts::NAMES;
 use crate::limits::FILTER_DEPTH_MAX;
 
 /// Operators and functions that expressions can use. The names of operators are those of the library.
-const FUNCTIONS: [&str; 23] = [
+const FUNCTIONS: [&str; 25] = [
     "!_",
     "-_",
     "@in",
@@ -30,7 +30,9 @@ const FUNCTIONS: [&str; 23] = [
     "_[_]",
     "_||_",
     "contains",
+    "double",
     "endsWith",
+    "int",
     "size",
     "startsWith",
 ];

@@ -9,17 +9,21 @@ use flotilla_batch::Header;
 use flotilla_types::Timestamp;
 use serde_json::Value as Json;
 
+use crate::fields::FieldUse;
+
 pub(crate) const HEADERS: &str = "headers";
 pub(crate) const KEY: &str = "key";
 pub(crate) const MESSAGE: &str = "message";
+pub(crate) const MESSAGE_TYPE: &str = "message_type";
 pub(crate) const OFFSET: &str = "offset";
 pub(crate) const PARTITION: &str = "partition";
 pub(crate) const PUBLISH_TIME: &str = "publish_time";
 pub(crate) const TOPIC: &str = "topic";
-pub(crate) const NAMES: [&str; 7] = [
+pub(crate) const NAMES: [&str; 8] = [
     HEADERS,
     KEY,
     MESSAGE,
+    MESSAGE_TYPE,
     OFFSET,
     PARTITION,
     PUBLISH_TIME,
@@ -35,8 +39,19 @@ pub struct Facts<'a> {
     /// Expressions see it as text in the format of RFC 3339.
     pub publish_time: Timestamp,
     pub key: Option<&'a [u8]>,
+    pub key_format: KeyFormat,
     pub headers: &'a [Header],
     pub value: Option<&'a [u8]>,
+    /// Only of a decoded value.
+    pub value_type: Option<ValueType<'a>>,
+}
+
+/// The Protobuf message of a value, or its Avro record or branch.
+#[derive(Clone, Copy, Debug)]
+pub struct ValueType<'a> {
+    pub name: &'a str,
+    /// Whether the JSON is an object whose only field has this name.
+    pub is_wrapped: bool,
 }
 
 /// How expressions see the key of a message.
@@ -56,26 +71,27 @@ impl Facts<'_> {
         length(self.key) + length(self.value) + headers.sum::<usize>()
     }
 
-    /// Adds the properties with these names to the variables of an expression.
-    pub(crate) fn add_to(&self, context: &mut Context<'_, '_>, names: &[&'static str]) {
+    /// Adds the properties with these names to the variables of an expression that has these uses.
+    pub(crate) fn add_to(
+        &self,
+        context: &mut Context<'_, '_>,
+        names: &[&'static str],
+        uses: &[FieldUse],
+    ) {
         for name in names {
-            context.add_variable_from_value(*name, self.value_of(name));
+            context.add_variable_from_value(*name, self.value_of(name, uses));
         }
     }
 
-    /// Like [`add_to`](Self::add_to), for a key that is JSON. Expressions see its structure.
-    pub(crate) fn add_with_json_key(&self, context: &mut Context<'_, '_>, names: &[&'static str]) {
-        self.add_to(context, names);
-        if names.contains(&KEY) {
-            context.add_variable_from_value(KEY, json_or_null(self.key));
-        }
-    }
-
-    fn value_of(&self, name: &str) -> Value {
+    fn value_of(&self, name: &str, uses: &[FieldUse]) -> Value {
         match name {
             HEADERS => self.header_map(),
+            KEY if self.key_format == KeyFormat::Json => from_json(json_or_null(self.key)),
             KEY => text_or_null(self.key),
-            MESSAGE => json_or_null(self.value),
+            MESSAGE => from_json(self.message(uses)),
+            MESSAGE_TYPE => self
+                .value_type
+                .map_or(Value::Null, |value_type| text(value_type.name)),
             OFFSET => number(self.offset),
             PARTITION => Value::Int(self.partition.into()),
             PUBLISH_TIME => text(&self.publish_time.to_rfc_3339().unwrap_or_default()),
@@ -84,13 +100,31 @@ impl Facts<'_> {
         }
     }
 
-    /// Headers whose value is not text are omitted. Of several headers with the same name, the last one counts.
+    /// Whether a branch has a wrapper depends on the other branches, which a compatible version of the schema can change. So only
+    /// an expression that looks for the wrapper sees it.
+    fn message(&self, uses: &[FieldUse]) -> Json {
+        let mut json = json_or_null(self.value);
+        if let Some(ValueType { name, is_wrapped }) = self.value_type
+            && is_wrapped
+            && !uses.iter().any(|used| used.can_read_wrapper(name))
+            && let Some(branch) = json.get_mut(name)
+        {
+            return branch.take();
+        }
+        json
+    }
+
+    /// Of several headers with the same name, the last one with text counts. Without one, `has` still finds the header.
     fn header_map(&self) -> Value {
-        let headers = self.headers.iter().filter_map(|header| {
-            let value = std::str::from_utf8(header.value.as_deref()?).ok()?;
-            Some((Key::from(header.key.as_str()), text(value)))
-        });
-        map(headers.collect())
+        let mut headers = HashMap::new();
+        for header in self.headers {
+            let name = Key::from(header.key.as_str());
+            match text_or_null(header.value.as_deref()) {
+                Value::Null => drop(headers.entry(name).or_insert(Value::Null)),
+                value => drop(headers.insert(name, value)),
+            }
+        }
+        map(headers)
     }
 }
 
@@ -103,9 +137,8 @@ fn text_or_null(bytes: Option<&[u8]>) -> Value {
     value.map_or(Value::Null, text)
 }
 
-fn json_or_null(bytes: Option<&[u8]>) -> Value {
-    let json = serde_json::from_slice(bytes.unwrap_or_default());
-    json.map_or(Value::Null, from_json)
+fn json_or_null(bytes: Option<&[u8]>) -> Json {
+    serde_json::from_slice(bytes.unwrap_or_default()).unwrap_or(Json::Null)
 }
 
 fn number(value: u64) -> Value {

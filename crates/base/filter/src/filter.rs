@@ -9,11 +9,13 @@ use flotilla_types::limits::FILTER_BYTES_MAX;
 
 use crate::budget::Budget;
 use crate::check::{check, too_deep};
+use crate::comparison::expectations;
 use crate::estimate::check_cost;
-use crate::facts::{KEY, MESSAGE};
+use crate::facts::{KEY, MESSAGE, MESSAGE_TYPE};
+use crate::fields::field_uses;
 use crate::limits::{FILTER_DEPTH_MAX, FILTER_STEPS_BASE, FILTER_STEPS_MAX, FILTER_STEPS_PER_BYTE};
-use crate::metering::{EvaluationError, MeteredExpression};
-use crate::{Facts, FilterError, KeyFormat, OverBudget};
+use crate::metering::{Comparing, EvaluationError, MeteredExpression};
+use crate::{Facts, FieldUse, FilterError, OverBudget};
 
 static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let environment = Env::stdlib().with_optional_support(false);
@@ -36,15 +38,16 @@ pub struct Filter {
     expression: MeteredExpression,
     /// The properties of a message that the expression uses.
     names: Vec<&'static str>,
+    uses: Vec<FieldUse>,
 }
 
-/// The result of an expression, with its cause.
+/// The result of an expression for a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Evaluation {
     True,
     False,
-    /// It counts as false. The text can quote the message.
-    Error(String),
+    /// The expression has failed, for example on a missing field. The error can quote the message.
+    Undecided(String),
 }
 
 impl Filter {
@@ -67,10 +70,12 @@ impl Filter {
         })?;
         names.sort_unstable();
         names.dedup();
+        let uses = field_uses(&expression);
         Ok(Self {
             text: text.to_owned(),
-            expression: MeteredExpression::new(expression),
+            expression: MeteredExpression::new(expression, expectations(&uses)),
             names,
+            uses,
         })
     }
 
@@ -84,66 +89,27 @@ impl Filter {
         self.names.contains(&KEY)
     }
 
-    /// Whether the expression uses `message`.
+    /// Whether the expression uses `message` or `message_type`.
     pub fn reads_message(&self) -> bool {
-        self.names.contains(&MESSAGE)
+        self.names.iter().any(|name| is_of_value(name))
     }
 
-    /// Whether the expression is true for a message. An error counts as false, for example a missing field.
+    pub fn field_uses(&self) -> &[FieldUse] {
+        &self.uses
+    }
+
+    /// Ends with an error soon after `is_abandoned` has become true.
     ///
     /// This can take seconds, so it must not run on a thread that serves requests.
-    pub fn evaluate(&self, facts: &Facts<'_>) -> Result<bool, OverBudget> {
-        self.evaluate_until(facts, || false)
-    }
-
-    /// Like [`evaluate`](Self::evaluate), but ends with an error soon after `is_abandoned` has become true.
-    pub fn evaluate_until(
+    pub fn evaluate(
         &self,
         facts: &Facts<'_>,
-        is_abandoned: fn() -> bool,
-    ) -> Result<bool, OverBudget> {
-        let result = self.evaluate_within(facts, budget_for(facts, is_abandoned))?;
-        Ok(result.unwrap_or(false))
-    }
-
-    /// The error that [`evaluate_until`](Self::evaluate_until) counts as false, if there is one. This takes as long.
-    pub fn error_for(&self, facts: &Facts<'_>, is_abandoned: fn() -> bool) -> Option<String> {
-        match self.explain(facts, KeyFormat::Text, is_abandoned) {
-            Ok(Evaluation::Error(error)) => Some(error),
-            Ok(Evaluation::True | Evaluation::False) | Err(_) => None,
-        }
-    }
-
-    /// Like [`evaluate_until`](Self::evaluate_until), and tells an error from false.
-    pub fn explain(
-        &self,
-        facts: &Facts<'_>,
-        key: KeyFormat,
         is_abandoned: fn() -> bool,
     ) -> Result<Evaluation, OverBudget> {
-        let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
-        match key {
-            KeyFormat::Text => facts.add_to(&mut context, &self.names),
-            KeyFormat::Json => facts.add_with_json_key(&mut context, &self.names),
-        }
-        Ok(
-            match self
-                .expression
-                .evaluate(context, budget_for(facts, is_abandoned))?
-            {
-                Ok(true) => Evaluation::True,
-                Ok(false) => Evaluation::False,
-                Err(error) => {
-                    let mut text = error.to_string();
-                    text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX));
-                    Evaluation::Error(text)
-                }
-            },
-        )
+        self.evaluate_within(facts, &self.names, || budget_for(facts, is_abandoned))
     }
 
-    /// The result, if the other properties decide it whatever `message` is. This takes as long as
-    /// [`evaluate_until`](Self::evaluate_until).
+    /// The result, if the other properties decide it whatever the value is. This takes as long as [`evaluate`](Self::evaluate).
     pub fn evaluate_without_message(
         &self,
         facts: &Facts<'_>,
@@ -151,32 +117,47 @@ impl Filter {
     ) -> Option<bool> {
         // An undefined name is an error, which `&&` and `||` ignore only if their other operand decides.
         let mut names = self.names.clone();
-        names.retain(|name| *name != MESSAGE);
-        let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
-        facts.add_to(&mut context, &names);
-        let result = self
-            .expression
-            .evaluate(context, budget_for(facts, is_abandoned));
-        result.ok()?.ok()
+        names.retain(|name| !is_of_value(name));
+        match self.evaluate_within(facts, &names, || budget_for(facts, is_abandoned)) {
+            Ok(Evaluation::True) => Some(true),
+            Ok(Evaluation::False) => Some(false),
+            Ok(Evaluation::Undecided(_)) | Err(_) => None,
+        }
     }
 
     /// The result of [`evaluate`](Self::evaluate), if it takes so little time that any thread can compute it.
-    pub fn evaluate_briefly(&self, facts: &Facts<'_>) -> Option<bool> {
+    pub fn evaluate_briefly(&self, facts: &Facts<'_>) -> Option<Evaluation> {
         if facts.bytes() > BRIEF_BYTES {
             return None;
         }
-        let result = self.evaluate_within(facts, Budget::new(BRIEF_STEPS, || false));
-        Some(result.ok()?.unwrap_or(false))
+        let budget = || Budget::new(BRIEF_STEPS, || false);
+        self.evaluate_within(facts, &self.names, budget).ok()
     }
 
     fn evaluate_within(
         &self,
         facts: &Facts<'_>,
-        budget: Budget,
-    ) -> Result<Result<bool, EvaluationError>, OverBudget> {
-        let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
-        facts.add_to(&mut context, &self.names);
-        self.expression.evaluate(context, budget)
+        names: &[&'static str],
+        budget: impl Fn() -> Budget,
+    ) -> Result<Evaluation, OverBudget> {
+        let evaluate = |comparing| {
+            let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
+            facts.add_to(&mut context, names, &self.uses);
+            self.expression.evaluate(context, budget(), comparing)
+        };
+        let error = match evaluate(Comparing::Strictly)? {
+            Ok(true) => return Ok(Evaluation::True),
+            Ok(false) => return Ok(Evaluation::False),
+            Err(error) => error,
+        };
+        if matches!(error, EvaluationError::WrongKind(_))
+            && matches!(evaluate(Comparing::Leniently)?, Ok(true))
+        {
+            return Ok(Evaluation::True);
+        }
+        let mut text = error.to_string();
+        text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX));
+        Ok(Evaluation::Undecided(text))
     }
 }
 
@@ -184,6 +165,10 @@ impl fmt::Debug for Filter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Filter").field(&self.text).finish()
     }
+}
+
+fn is_of_value(name: &str) -> bool {
+    name == MESSAGE || name == MESSAGE_TYPE
 }
 
 fn budget_for(facts: &Facts<'_>, is_abandoned: fn() -> bool) -> Budget {
@@ -213,9 +198,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::{KeyFormat, ValueType};
+
+    fn evaluate(expression: &str, value: &str) -> Result<Evaluation, OverBudget> {
+        with_facts(expression, value, |filter, facts| {
+            filter.evaluate(facts, || false)
+        })
+    }
 
     fn accepts(expression: &str, value: &str) -> bool {
-        with_facts(expression, value, Filter::evaluate).unwrap()
+        evaluate(expression, value).unwrap() == Evaluation::True
     }
 
     fn with_facts<T>(expression: &str, value: &str, run: fn(&Filter, &Facts<'_>) -> T) -> T {
@@ -229,8 +221,10 @@ mod tests {
             offset: 70,
             publish_time: Timestamp::from_millis(1_769_860_800_000),
             key: Some(b"customer-7"),
+            key_format: KeyFormat::Text,
             headers: &headers,
             value: Some(value.as_bytes()),
+            value_type: None,
         };
         let filter = Filter::parse(expression);
         let filter = filter.unwrap_or_else(|error| panic!("{expression}: {error}"));
@@ -308,21 +302,117 @@ mod tests {
     fn decoded_key_has_fields() {
         let evaluation = with_facts("key.id == 7", "{}", |filter, facts| {
             let key = Some(&br#"{"id":7}"#[..]);
-            filter.explain(&Facts { key, ..*facts }, KeyFormat::Json, || false)
+            let key_format = KeyFormat::Json;
+            filter.evaluate(
+                &Facts {
+                    key,
+                    key_format,
+                    ..*facts
+                },
+                || false,
+            )
         });
         assert_eq!(evaluation, Ok(Evaluation::True));
     }
 
     #[test]
-    fn an_error_is_told_from_false() {
-        let error = |value| {
-            with_facts("message.amount > 100", value, |filter, facts| {
-                filter.error_for(facts, || false)
-            })
-        };
-        assert_eq!(error(r#"{"amount":5}"#), None);
-        assert!(error(r#"{"amount":"150.00"}"#).is_some());
-        assert!(error("{}").unwrap().contains("amount"));
+    fn a_failure_is_told_from_false() {
+        let order = r#"{"amount":5,"price":"150.00","note":null,"items":[{"sku":7}]}"#;
+        for (expression, cause) in [
+            ("message.price > 100", "compare double(message.price)"),
+            ("message.price == 150", "compare double(message.price)"),
+            (
+                "message.price in [150, 160]",
+                "compare double(message.price)",
+            ),
+            (
+                "message.amount == '5'",
+                "message.amount is a number, but the filter expects text",
+            ),
+            (
+                "message.items.exists(item, item.sku == '7')",
+                "message.items[].sku is a number",
+            ),
+            ("headers.region == 1", "headers.region is text"),
+            ("message.note > 1", "message.note is null"),
+            ("message.amuont > 1", "amuont"),
+            ("message.amount", "neither true nor false"),
+        ] {
+            let result = evaluate(expression, order);
+            assert!(
+                matches!(&result, Ok(Evaluation::Undecided(error)) if error.contains(cause)),
+                "{expression}: {result:?}"
+            );
+        }
+        for expression in [
+            "message.amount > 100",
+            "message.note == 'x'",
+            "message.amount == 6 && message.price == 150",
+            "message.price == 150 && message.amount == 6",
+            "message.amount == 6 || message.amount == '6'",
+            "has(message.other) && message.other > 1",
+            "double(message.price) > 200",
+        ] {
+            assert_eq!(
+                evaluate(expression, order),
+                Ok(Evaluation::False),
+                "{expression}"
+            );
+        }
+        for expression in [
+            "message.price != 0",
+            "!(message.price == 150)",
+            "message.price == 150 || message.amount == 5",
+            "double(message.price) > 100 && double(message.price) == 150",
+            "int('12') == 12 && double(message.amount) == 5",
+        ] {
+            assert!(accepts(expression, order), "{expression}");
+        }
+    }
+
+    #[test]
+    fn header_that_is_not_text_exists() {
+        let result = with_facts(
+            "has(headers.id) && headers.id == null",
+            "{}",
+            |filter, facts| {
+                let value = Some(vec![0xff].into());
+                let headers = &[Header {
+                    key: "id".to_owned(),
+                    value,
+                }];
+                filter.evaluate(&Facts { headers, ..*facts }, || false)
+            },
+        );
+        assert_eq!(result, Ok(Evaluation::True));
+    }
+
+    #[test]
+    fn wrapper_of_a_branch_is_seen_only_by_a_filter_that_looks_for_it() {
+        for expression in [
+            "message.total == 5 && message_type == 'shop.Paid'",
+            "message != null && has(message.total)",
+            "message['shop.Paid'].total == 5",
+            "'shop.Paid' in message",
+            "message.exists(name, name == 'shop.Paid')",
+        ] {
+            let wrapped = r#"{"shop.Paid":{"total":5}}"#;
+            let result = with_facts(expression, wrapped, |filter, facts| {
+                let value_type = Some(ValueType {
+                    name: "shop.Paid",
+                    is_wrapped: true,
+                });
+                filter.evaluate(
+                    &Facts {
+                        value_type,
+                        ..*facts
+                    },
+                    || false,
+                )
+            });
+            assert_eq!(result, Ok(Evaluation::True), "{expression}");
+        }
+        assert!(accepts("message_type == null", "{}"));
     }
 
     #[test]
@@ -423,7 +513,7 @@ mod tests {
     #[test]
     fn an_evaluation_stops_at_its_budget() {
         let over = |expression: &str, value: &str| {
-            let result = with_facts(expression, value, Filter::evaluate);
+            let result = evaluate(expression, value);
             result.expect_err(expression)
         };
         let hidden =
@@ -470,7 +560,7 @@ mod tests {
             let expression = "message.all(n, n == 1)";
             with_facts(expression, &numbers(count), Filter::evaluate_briefly)
         };
-        assert_eq!(brief(100), Some(true));
+        assert_eq!(brief(100), Some(Evaluation::True));
         assert_eq!(brief(5_000), None);
         assert_eq!(brief(50_000), None);
     }
@@ -479,7 +569,7 @@ mod tests {
     fn an_abandoned_evaluation_ends_early() {
         let (expression, value) = ("message.all(n, n == 1)", numbers(20_000));
         assert!(accepts(expression, &value));
-        let abandoned = |filter: &Filter, facts: &Facts<'_>| filter.evaluate_until(facts, || true);
+        let abandoned = |filter: &Filter, facts: &Facts<'_>| filter.evaluate(facts, || true);
         assert!(with_facts(expression, &value, abandoned).is_err());
     }
 
@@ -494,7 +584,7 @@ mod tests {
             prop_assume!(Filter::parse(&expression).is_ok());
             let iterations = (elements * lengths.iter().product::<usize>()) as u64;
             let brief = with_facts(&expression, &numbers(elements), Filter::evaluate_briefly);
-            prop_assert!(brief != Some(false));
+            prop_assert!(matches!(brief, None | Some(Evaluation::True)));
             prop_assert!(brief.is_none() || iterations <= BRIEF_STEPS);
             prop_assert!(brief.is_some() || iterations * 1_000 > BRIEF_STEPS);
         }

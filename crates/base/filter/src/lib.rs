@@ -7,13 +7,16 @@
 
 mod budget;
 mod check;
+mod comparison;
 mod error;
 mod estimate;
 mod facts;
+mod fields;
 mod filter;
 mod limits;
 mod metering;
 
 pub use error::{FilterError, OverBudget};
-pub use facts::{Facts, KeyFormat};
+pub use facts::{Facts, KeyFormat, ValueType};
+pub use fields::{Field, FieldUse, Usage};
 pub use filter::{Evaluation, Filter};

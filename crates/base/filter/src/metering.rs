@@ -4,6 +4,7 @@
 //! function that charges the budget and returns its argument. An operation is paid for before it runs. When the budget is
 //! exceeded, each of these calls fails, which ends all loops.
 
+use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -17,8 +18,9 @@ use cel::{Context, ExecutionError, FunctionContext, Value};
 
 use crate::OverBudget;
 use crate::budget::{Budget, size, text_size};
+use crate::comparison::{Expectation, WrongKind};
 
-/// The function that charges the budget. Users cannot write this name. Its arguments are the index of a [`Charge`], and a value.
+/// The function that charges the budget. Users cannot write this name. Its arguments are the index of a [`Meter`], and a value.
 const METER: &str = "@meter";
 
 type Function = Box<
@@ -30,7 +32,34 @@ type Function = Box<
 /// An expression that cannot be evaluated without a budget.
 pub(crate) struct MeteredExpression {
     expression: IdedExpr,
-    charges: Arc<[Charge]>,
+    meters: Arc<[Meter]>,
+}
+
+/// What one call of [`METER`] does with its value.
+struct Meter {
+    charge: Option<Charge>,
+    expectation: Option<Expectation>,
+}
+
+/// Collects the meters of an expression.
+struct Metering {
+    meters: Vec<Meter>,
+    expectations: BTreeMap<u64, Expectation>,
+}
+
+/// What a comparison with a constant of another type is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Comparing {
+    /// An error.
+    Strictly,
+    /// What CEL defines.
+    Leniently,
+}
+
+struct Account {
+    budget: Budget,
+    /// The first one.
+    wrong_kind: Option<WrongKind>,
 }
 
 /// What is about to happen to a value. `depth` is the number of enclosing loops.
@@ -51,14 +80,14 @@ enum Charge {
 }
 
 impl MeteredExpression {
-    pub(crate) fn new(mut expression: IdedExpr) -> Self {
-        let mut charges = Vec::new();
-        insert_charges(&mut expression, 0, &mut charges);
-        let charges = charges.into();
-        Self {
-            expression,
-            charges,
-        }
+    pub(crate) fn new(mut expression: IdedExpr, expectations: BTreeMap<u64, Expectation>) -> Self {
+        let mut metering = Metering {
+            meters: Vec::new(),
+            expectations,
+        };
+        insert_charges(&mut expression, 0, &mut metering);
+        let meters = metering.meters.into();
+        Self { expression, meters }
     }
 
     /// The result of the expression, or why it has none.
@@ -66,19 +95,22 @@ impl MeteredExpression {
         &self,
         mut context: Context<'_, '_>,
         budget: Budget,
+        comparing: Comparing,
     ) -> Result<Result<bool, EvaluationError>, OverBudget> {
-        let budget = Arc::new(Mutex::new(budget));
-        let meter = meter(Arc::clone(&self.charges), Arc::clone(&budget));
+        let wrong_kind = None;
+        let account = Arc::new(Mutex::new(Account { budget, wrong_kind }));
+        let meter = meter(Arc::clone(&self.meters), Arc::clone(&account), comparing);
         context
             .add_function(METER, meter)
             .expect("invariant: the library has no function with this name");
         let result = Value::resolve(&self.expression, &context);
-        let budget = budget.lock().unwrap_or_else(PoisonError::into_inner);
-        budget.check()?;
-        Ok(match result {
-            Ok(Value::Bool(is_true)) => Ok(is_true),
-            Ok(_) => Err(EvaluationError::NotBoolean),
-            Err(error) => Err(EvaluationError::Failed(Box::new(error))),
+        let mut account = account.lock().unwrap_or_else(PoisonError::into_inner);
+        account.budget.check()?;
+        Ok(match (result, account.wrong_kind.take()) {
+            (Ok(Value::Bool(is_true)), _) => Ok(is_true),
+            (_, Some(wrong_kind)) => Err(EvaluationError::WrongKind(wrong_kind)),
+            (Ok(_), None) => Err(EvaluationError::NotBoolean),
+            (Err(error), None) => Err(EvaluationError::Failed(Box::new(error))),
         })
     }
 }
@@ -88,6 +120,8 @@ impl MeteredExpression {
 pub(crate) enum EvaluationError {
     #[error("the result is neither true nor false")]
     NotBoolean,
+    #[error(transparent)]
+    WrongKind(WrongKind),
     #[error(transparent)]
     Failed(Box<ExecutionError>),
 }
@@ -122,30 +156,43 @@ impl Charge {
     }
 }
 
-fn meter(charges: Arc<[Charge]>, budget: Arc<Mutex<Budget>>) -> Function {
+fn meter(meters: Arc<[Meter]>, account: Arc<Mutex<Account>>, comparing: Comparing) -> Function {
     Box::new(move |call| {
         let value = call.args.pop();
         let index = call.args.first();
         let index = index.and_then(|index| index.as_ref().downcast_ref::<CelUInt>());
-        let charge = index.and_then(|index| charges.get(usize::try_from(*index.inner()).ok()?));
-        let (value, charge) = value
-            .zip(charge)
+        let meter = index.and_then(|index| meters.get(usize::try_from(*index.inner()).ok()?));
+        let (value, meter) = value
+            .zip(meter)
             .expect("invariant: only `wrap` writes calls of this function");
-        let mut budget = budget.lock().unwrap_or_else(PoisonError::into_inner);
-        if budget.check().is_ok() {
-            charge.apply(value.as_ref(), &mut budget);
+        let mut account = account.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(charge) = meter.charge
+            && account.budget.check().is_ok()
+        {
+            charge.apply(value.as_ref(), &mut account.budget);
         }
-        budget.check().map_err(|error| call.error(error))?;
+        account.budget.check().map_err(|error| call.error(error))?;
+        if comparing == Comparing::Strictly
+            && let Some(expectation) = &meter.expectation
+            && let Err(wrong_kind) = expectation.check(value.as_ref())
+        {
+            account.wrong_kind.get_or_insert(wrong_kind);
+            return Err(call.error("wrong type"));
+        }
         Ok(value)
     })
 }
 
 /// Returns the steps that one evaluation of `part` takes in addition to its charges.
-fn insert_charges(part: &mut IdedExpr, depth: usize, charges: &mut Vec<Charge>) -> u64 {
+fn insert_charges(part: &mut IdedExpr, depth: usize, metering: &mut Metering) -> u64 {
     let mut operand = |part: &mut IdedExpr, charge: Option<Charge>| {
-        let steps = insert_charges(part, depth, charges);
-        if let Some(charge) = charge.filter(|_| can_be_large(part)) {
-            wrap(part, charge, charges);
+        let steps = insert_charges(part, depth, metering);
+        let meter = Meter {
+            charge: if can_be_large(part) { charge } else { None },
+            expectation: metering.expectations.remove(&part.id),
+        };
+        if meter.charge.is_some() || meter.expectation.is_some() {
+            wrap(part, meter, &mut metering.meters);
         }
         steps
     };
@@ -177,11 +224,14 @@ fn insert_charges(part: &mut IdedExpr, depth: usize, charges: &mut Vec<Charge>) 
         }
         Expr::Comprehension(list) => {
             let range_steps = operand(&mut list.iter_range, Some(Charge::Range { depth }));
-            let steps = insert_charges(&mut list.loop_cond, depth + 1, charges)
-                + insert_charges(&mut list.loop_step, depth + 1, charges);
+            let steps = insert_charges(&mut list.loop_cond, depth + 1, metering)
+                + insert_charges(&mut list.loop_step, depth + 1, metering);
             // An error in the step of a loop is deferred, but an error in its condition ends it.
-            let iteration = Charge::Iteration { depth, steps };
-            wrap(&mut list.loop_cond, iteration, charges);
+            let iteration = Meter {
+                charge: Some(Charge::Iteration { depth, steps }),
+                expectation: None,
+            };
+            wrap(&mut list.loop_cond, iteration, &mut metering.meters);
             1 + range_steps
         }
         Expr::Struct(_) | Expr::Unspecified => 1,
@@ -214,12 +264,12 @@ fn is_computed(part: &IdedExpr) -> bool {
     !matches!(part.expr, Expr::Literal(_))
 }
 
-fn wrap(part: &mut IdedExpr, charge: Charge, charges: &mut Vec<Charge>) {
+fn wrap(part: &mut IdedExpr, meter: Meter, meters: &mut Vec<Meter>) {
     let index = IdedExpr {
         id: part.id,
-        expr: Expr::Literal(LiteralValue::UInt((charges.len() as u64).into())),
+        expr: Expr::Literal(LiteralValue::UInt((meters.len() as u64).into())),
     };
-    charges.push(charge);
+    meters.push(meter);
     let args = vec![index, take(part)];
     part.expr = Expr::Call(CallExpr {
         func_name: METER.to_owned(),

@@ -1,25 +1,25 @@
-//! Decimals are strings in JSON, so that no reader rounds them. Filters must compare them as numbers.
+//! Decimals are strings or objects in JSON, so that no reader rounds them. Filters must compare them as numbers.
 
-use std::ops::Range;
+use flotilla_json::DecimalSpan;
 
 use crate::DecodeError;
 
-/// Where the JSON of a payload has the digits of decimals, in ascending order.
+/// Where the JSON of a payload has decimals, in ascending order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Decimals(pub(crate) Vec<Range<usize>>);
+pub struct Decimals(pub(crate) Vec<DecimalSpan>);
 
 impl Decimals {
-    /// `json` without the quotes around these decimals. Fails if a filter could not read it, and would take it for null.
+    /// `json` with numbers in place of these decimals. Fails if a filter could not read it, and would take it for null.
     pub fn json_for_filter(&self, json: &str) -> Result<String, DecodeError> {
-        let mut unquoted = String::with_capacity(json.len());
+        let mut replaced = String::with_capacity(json.len());
         let mut copied = 0;
-        for digits in &self.0 {
-            unquoted.push_str(&json[copied..digits.start - 1]);
-            unquoted.push_str(&json[digits.clone()]);
-            copied = digits.end + 1;
+        for decimal in &self.0 {
+            replaced.push_str(&json[copied..decimal.span.start]);
+            replaced.push_str(&decimal.number);
+            copied = decimal.span.end;
         }
-        unquoted.push_str(&json[copied..]);
-        flotilla_json::check_readable(&unquoted).map_err(DecodeError::NotForFilters)?;
-        Ok(unquoted)
+        replaced.push_str(&json[copied..]);
+        flotilla_json::check_readable(&replaced).map_err(DecodeError::NotForFilters)?;
+        Ok(replaced)
     }
 }

@@ -44,6 +44,16 @@ pub enum FramingError {
 }
 
 impl<'a> Framed<'a> {
+    /// The encoded message indexes and the message of a Protobuf payload.
+    pub(crate) fn protobuf_parts(
+        &self,
+    ) -> Result<(&'a [u8], &'a [u8]), flotilla_protobuf::DecodeError> {
+        match self.indexes {
+            Some(indexes) => Ok((indexes, self.body)),
+            None => flotilla_protobuf::split_indexes(self.body),
+        }
+    }
+
     /// `header` is the value of the last header with [`Part::header_name`](crate::Part::header_name). It takes precedence.
     pub fn parse(payload: &'a [u8], header: Option<&'a [u8]>) -> Result<Self, FramingError> {
         let Some(header) = header else {

@@ -8,6 +8,8 @@ mod decimals;
 mod error;
 mod framing;
 mod json_schema;
+mod json_shape;
+mod message_type;
 mod part;
 mod schema;
 
@@ -15,5 +17,6 @@ pub use cache::Cache;
 pub use decimals::Decimals;
 pub use error::{DecodeError, EncodeError, ParseError};
 pub use framing::{Framed, FramingError, SchemaKey, prefix};
+pub use message_type::MessageType;
 pub use part::Part;
 pub use schema::{Schema, avro_body, avro_value};

@@ -7,9 +7,9 @@ use flotilla_types::{SchemaId, SchemaType};
 
 use crate::{Decimals, DecodeError, EncodeError, Framed, ParseError, json_schema, prefix};
 
-pub struct Schema(Parsed);
+pub struct Schema(pub(crate) Parsed);
 
-enum Parsed {
+pub(crate) enum Parsed {
     Avro(Box<flotilla_avro::Schema>),
     Protobuf(Box<flotilla_protobuf::Schema>),
     Json(Box<flotilla_schema::Schema>),
@@ -145,7 +145,7 @@ impl Schema {
         Ok(self.to_json_with_decimals(framed, json_bytes_max)?.0)
     }
 
-    /// Like [`to_json`](Self::to_json), and tells which of its strings are decimals.
+    /// Like [`to_json`](Self::to_json), and tells which of its values are decimals.
     pub fn to_json_with_decimals(
         &self,
         framed: &Framed<'_>,
@@ -157,10 +157,7 @@ impl Schema {
                 schema.to_json_with_decimals(&avro_value(schema, body), json_bytes_max)?
             }
             Parsed::Protobuf(schema) => {
-                let (indexes, message) = match framed.indexes() {
-                    Some(indexes) => (indexes, body),
-                    None => flotilla_protobuf::split_indexes(body)?,
-                };
+                let (indexes, message) = framed.protobuf_parts()?;
                 schema.message_to_json_with_decimals(indexes, message, json_bytes_max)?
             }
             Parsed::Json(_) => (json_schema::to_json(body, json_bytes_max)?, Vec::new()),

@@ -10,6 +10,7 @@ pub mod limits;
 mod payload;
 mod print;
 mod schema;
+mod shape;
 mod table;
 mod wire;
 

@@ -1,9 +1,10 @@
 //! A parsed Protobuf schema.
 
-use std::ops::Range;
+use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use flotilla_json::{DecimalSpan, Shape, Step};
 
 use crate::compatibility::{self, Incompatibility};
 use crate::compile::Compiled;
@@ -11,6 +12,7 @@ use crate::error::{DecodeError, EncodeError, ParseError};
 use crate::payload::indexes::{self, split_indexes};
 use crate::payload::{from_json, to_json};
 use crate::print::{Form, print};
+use crate::shape::{message_names, shapes};
 use crate::table::Table;
 
 /// A `.proto` file with its imports resolved.
@@ -104,15 +106,31 @@ impl Schema {
             .0)
     }
 
-    /// Like [`Self::message_to_json`], and tells where the JSON has the digits of decimals.
+    /// Like [`Self::message_to_json`], and tells where the JSON has decimals.
     pub fn message_to_json_with_decimals(
         &self,
         indexes: &[u8],
         message: &[u8],
         json_bytes_max: usize,
-    ) -> Result<(String, Vec<Range<usize>>), DecodeError> {
+    ) -> Result<(String, Vec<DecimalSpan>), DecodeError> {
         let id = indexes::find(&self.table, indexes, message)?;
         to_json(&self.table, id, message, json_bytes_max)
+    }
+
+    /// The full name of the message that encoded indexes select.
+    pub fn message_name(&self, indexes: &[u8], message: &[u8]) -> Result<&str, DecodeError> {
+        let id = indexes::find(&self.table, indexes, message)?;
+        Ok(&self.table.message(id).full_name)
+    }
+
+    /// The full names of the messages of the file, with the nested ones.
+    pub fn message_names(&self) -> Vec<String> {
+        message_names(&self.table)
+    }
+
+    /// What the JSON has at `path`, for each message that is not just a part of another one. Decimals count as numbers.
+    pub fn shapes(&self, path: &[Step]) -> BTreeMap<String, Shape> {
+        shapes(&self.table, path)
     }
 
     /// Encodes JSON as a body with the first message of the file.

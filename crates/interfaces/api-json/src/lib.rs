@@ -16,6 +16,7 @@ mod archive;
 mod cluster;
 mod connector_offsets;
 mod connectors;
+mod filters;
 mod groups;
 mod queues;
 mod quotas;

@@ -6,11 +6,13 @@ use flotilla_client::WorkName;
 use flotilla_client::admin::{
     DeliveryAttempt, DetailedSubscription, QueueProblem, SubscriptionState, TestResult, WorkOwner,
 };
+use flotilla_selection::Trial;
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
 
 use crate::RequestOutcomeBody;
+use crate::filters::{FilterFailureBody, FilterTrialBody, MessageTotalsBody};
 
 /// A subscription with its configuration and its state.
 #[derive(Debug, Serialize, ToSchema)]
@@ -70,6 +72,15 @@ pub struct SubscriptionBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(required = true, value_type = Vec<u64>)]
     open_requests: Option<Vec<u64>>,
+    /// null while no node reports them.
+    totals: Option<MessageTotalsBody>,
+    /// The latest failure of the present filter.
+    filter_failure: Option<FilterFailureBody>,
+    /// Number of keys that begin like encoded ones, but were passed on unchanged, since the node took over.
+    undecoded_keys: Option<u64>,
+    /// Only in the response to a call that sets the filter or `decode`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    filter_trial: Option<FilterTrialBody>,
 }
 
 /// One request to the endpoint.
@@ -112,6 +123,15 @@ impl SubscriptionBody {
             ..subscription.into()
         }
     }
+
+    #[must_use]
+    pub fn with_trial(self, trial: Option<&Trial>) -> Self {
+        let filter_trial = trial.map(FilterTrialBody::from);
+        Self {
+            filter_trial,
+            ..self
+        }
+    }
 }
 
 impl From<&DetailedSubscription> for SubscriptionBody {
@@ -122,6 +142,7 @@ impl From<&DetailedSubscription> for SubscriptionBody {
         let mut open = requests.cancellations.clone();
         open.extend(subscription.requests.keys());
         let backlog = detailed.details.backlog;
+        let selection = &detailed.details.selection;
         let state = subscription.state.as_ref();
         let attempts = state.map_or(&[][..], |state| &state.last_attempts);
         let seconds = |time: std::time::Duration| time.as_secs_f64();
@@ -159,6 +180,13 @@ impl From<&DetailedSubscription> for SubscriptionBody {
                 .map(|(request, outcome)| RequestOutcomeBody::new(*request, *outcome))
                 .collect(),
             open_requests: Some(open.into_iter().collect()),
+            totals: selection.totals.map(MessageTotalsBody::from),
+            filter_failure: selection
+                .filter_failure
+                .as_ref()
+                .map(FilterFailureBody::from),
+            undecoded_keys: selection.totals.map(|_| selection.undecoded_keys),
+            filter_trial: None,
         }
     }
 }

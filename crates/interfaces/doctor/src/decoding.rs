@@ -2,7 +2,7 @@
 //!
 //! A filter decodes values by itself. Keys need `decode`, because plain binary keys often look like encoded ones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use flotilla_client::admin::{ClusterSurvey, SubscriptionDescription};
 use flotilla_client::internal::subjects::has_versions;
@@ -21,30 +21,20 @@ pub(crate) async fn find(
     admin: &Admin,
     survey: &ClusterSurvey,
 ) -> Result<UndecodedKeys, ClientError> {
-    let subscriptions = survey.subscriptions.iter().flatten();
-    let filtering: Vec<_> = subscriptions
-        .filter(|subscription| reads_key(subscription))
-        .collect();
-    let mut topics: BTreeSet<_> = filtering
-        .iter()
-        .map(|subscription| &subscription.topic)
-        .collect();
-    for topic in topics.clone() {
-        if !has_key_schema(admin, topic).await? {
-            topics.remove(topic);
-        }
-    }
+    let mut has_schema = BTreeMap::new();
     let mut found = UndecodedKeys::new();
-    if topics.is_empty() {
-        return Ok(found);
-    }
-    for subscription in admin.list_subscriptions_with_details().await? {
-        let work = subscription.work;
-        if subscription.details.delivery.decode == Decoding::None
-            && topics.contains(&work.topic)
-            && reads_key(&work)
-        {
-            found.insert(work.name, work.topic);
+    for subscription in survey.subscriptions.iter().flatten() {
+        let details = survey.details_of(&subscription.name);
+        let decodes = details.is_some_and(|details| details.delivery.decode != Decoding::None);
+        if decodes || !reads_key(subscription) {
+            continue;
+        }
+        let topic = &subscription.topic;
+        if !has_schema.contains_key(topic) {
+            has_schema.insert(topic, has_key_schema(admin, topic).await?);
+        }
+        if has_schema[topic] {
+            found.insert(subscription.name.clone(), topic.clone());
         }
     }
     Ok(found)

@@ -7,6 +7,7 @@ use flotilla_client::internal::SCHEDULED_TOPIC;
 use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 
 use crate::decoding::{self, UndecodedKeys};
+use crate::filters::{self, Mismatches};
 use crate::findings::{Finding, Findings, Severity};
 use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
@@ -25,6 +26,7 @@ pub struct Examination {
     keys: Option<Result<Vec<String>, ClientError>>,
     transactions: Result<Vec<TransactionSummary>, ClientError>,
     undecoded_keys: Result<UndecodedKeys, ClientError>,
+    mismatches: Result<Mismatches, ClientError>,
     second_queues: Result<SecondQueues, ClientError>,
     /// `None` if the caller may not describe the cluster.
     archive: Option<Result<ArchiveDescription, ClientError>>,
@@ -71,6 +73,7 @@ impl Examination {
         Ok(Self {
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
+            mismatches: Box::pin(filters::find(admin, &survey)).await,
             survey,
             nodes,
             rules,
@@ -98,6 +101,7 @@ impl Examination {
         Ok(Self {
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
+            mismatches: Box::pin(filters::find(admin, &survey)).await,
             survey,
             nodes: Ok(Vec::new()),
             rules: Ok(Vec::new()),
@@ -137,6 +141,10 @@ impl Examination {
         if let Ok(undecoded) = &self.undecoded_keys {
             decoding::examine(&mut findings, undecoded);
         }
+        filters::examine_failures(&mut findings, survey);
+        if let Ok(mismatches) = &self.mismatches {
+            filters::examine_mismatches(&mut findings, mismatches);
+        }
         let unfinished = self.transactions.as_deref().unwrap_or_default();
         transactions::examine(&mut findings, unfinished);
         crate::kept_connectors::examine(&mut findings, survey);
@@ -159,6 +167,12 @@ impl Examination {
                 self.rules.as_deref().unwrap_or_default(),
             );
         }
+        self.examine_omissions(&mut findings);
+        findings.sorted()
+    }
+
+    fn examine_omissions(&self, findings: &mut Findings) {
+        let survey = &self.survey;
         for (part, error) in [
             ("nodes", self.nodes.as_ref().err()),
             ("conditions of the nodes", survey.conditions.as_ref().err()),
@@ -168,9 +182,10 @@ impl Examination {
             ("subscriptions", survey.subscriptions.as_ref().err()),
             ("share groups", self.second_queues.as_ref().err()),
             ("filters", self.undecoded_keys.as_ref().err()),
+            ("schemas of filters", self.mismatches.as_ref().err()),
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),
-            ("recoveries", recoveries.err()),
+            ("recoveries", survey.recoveries.as_ref().err()),
             (
                 "quotas",
                 self.quota.as_ref().and_then(|quota| quota.as_ref().err()),
@@ -200,7 +215,6 @@ impl Examination {
                     );
             }
         }
-        findings.sorted()
     }
 
     fn examine_unmatched_rules(&self, findings: &mut Findings) {

@@ -8,6 +8,7 @@ mod conditions;
 mod decoding;
 mod duration;
 mod examination;
+mod filters;
 mod findings;
 mod kept_connectors;
 mod nodes;

@@ -194,14 +194,14 @@ fn examine_queue(findings: &mut Findings, name: &WorkName, problem: QueueProblem
 }
 
 fn waiting_messages(backlog: SubscriptionBacklog) -> String {
-    let Some((count, age)) = backlog.lag_messages.zip(backlog.lag) else {
+    let Some(count) = backlog.lag_messages else {
         return "the number of waiting messages is unknown".to_owned();
     };
     let bound = if backlog.is_complete { "" } else { "at least " };
-    format!(
-        "{bound}{count} messages wait, the oldest for {}",
-        roughly(age)
-    )
+    let age = backlog
+        .lag
+        .map_or_else(|| "an unknown time".to_owned(), roughly);
+    format!("{bound}{count} messages wait, the oldest for {age}")
 }
 
 fn examine_differences(findings: &mut Findings, connector: &ConnectorDescription, keys: u64) {

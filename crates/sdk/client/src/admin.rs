@@ -32,7 +32,8 @@ pub use crate::administration::{
     PartialTransaction,
 };
 pub use crate::administration::{
-    DetailedSubscription, QueueProblem, QueueStatus, SubscriptionBacklog, SubscriptionDetails,
+    DetailedSubscription, FilterFailure, MessageTotals, QueueProblem, QueueStatus, SelectionStatus,
+    SubscriptionBacklog, SubscriptionDetails,
 };
 pub use crate::administration::{
     DifferenceKind, KeyDifference, TableVerification, Verification, VerificationCounts,

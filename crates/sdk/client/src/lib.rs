@@ -144,7 +144,7 @@ pub use flotilla_batch::{Compression, Header};
 pub use flotilla_config::TopicConfig;
 pub use flotilla_config::{
     ClientAuthentication, Decoding, DeliveryMode, DeliveryOptions, DeliveryOrder, EndpointOptions,
-    FixedHeader, HeaderEncoding, MessageFormat, RetryPolicy, SubscriptionConfig,
+    FilterErrorPolicy, FixedHeader, HeaderEncoding, MessageFormat, RetryPolicy, SubscriptionConfig,
     SubscriptionSecret, SubscriptionSettings, SubscriptionSettingsError,
 };
 pub use flotilla_config::{QuotaError, QuotaKind, QuotaLimits};

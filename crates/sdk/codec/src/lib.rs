@@ -17,7 +17,8 @@ pub use decoder::Decoder;
 pub use encoder::Encoder;
 pub use error::{DecodeError, EncoderError};
 pub use flotilla_formats::{
-    Decimals, DecodeError as PayloadError, EncodeError, Framed, FramingError, Part, SchemaKey,
+    Decimals, DecodeError as PayloadError, EncodeError, Framed, FramingError, MessageType, Part,
+    Schema, SchemaKey,
 };
 pub use record_encoder::{RecordEncodeError, RecordEncoder};
 pub use record_part::RecordPart;

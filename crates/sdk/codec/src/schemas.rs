@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_client::ClientError;
-use flotilla_formats::{Decimals, Framed, Schema, SchemaKey};
+use flotilla_formats::{Decimals, Framed, MessageType, Schema, SchemaKey};
 use flotilla_types::{SchemaId, SchemaType};
 
 use crate::DecodeError;
@@ -23,6 +23,7 @@ pub struct Decoded {
     pub id: SchemaId,
     pub schema_type: SchemaType,
     pub decimals: Decimals,
+    pub message_type: Option<MessageType>,
 }
 
 impl Decoded {
@@ -53,6 +54,7 @@ impl RegisteredSchema {
                 decimals,
                 id,
                 schema_type: self.schema.schema_type(),
+                message_type: self.schema.message_type(framed),
             }),
             Err(error) => Err(DecodeError::InvalidPayload {
                 id,
@@ -88,6 +90,11 @@ impl Schemas {
                 ))
             }
         }
+    }
+
+    /// The id of a schema that was read.
+    pub fn id_of(&self, key: SchemaKey) -> Option<SchemaId> {
+        Some(self.0.get(&key)?.as_ref().ok()?.id)
     }
 
     pub fn insert(&mut self, key: SchemaKey, schema: Result<Arc<RegisteredSchema>, DecodeError>) {

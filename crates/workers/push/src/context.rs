@@ -4,11 +4,11 @@ use flotilla_client::admin::DetailedSubscription;
 use flotilla_client::{Client, Timestamp, TopicName};
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
+use flotilla_selection::Decider;
 use flotilla_types::WorkName;
 use flotilla_worker::Clock;
 use tokio::sync::watch;
 
-use crate::decoding::Decider;
 use crate::progress::{FormerIds, Origin};
 
 pub(crate) type OwnedSubscription = DetailedSubscription;

@@ -5,11 +5,10 @@
 
 use std::sync::Arc;
 
-use flotilla_client::ConsumerRecord;
-use flotilla_compute::{Share, is_abandoned};
-use flotilla_filter::{Facts, Filter, OverBudget};
+use flotilla_compute::Share;
+use flotilla_filter::{Evaluation, Filter};
+use flotilla_selection::{Decision, evaluate_in_background, facts};
 use flotilla_worker::Tasks;
-use tokio::task::coop::consume_budget;
 
 use crate::backlog::{Backlog, Message, Operation};
 use crate::progress::MessagePlace;
@@ -24,9 +23,7 @@ pub(crate) struct Filtering {
 
 /// The result of [`Filtering::check`].
 pub(crate) enum Check {
-    Evaluated {
-        is_selected: bool,
-    },
+    Evaluated(Evaluation),
     /// The filter has selected this message in the background.
     SelectedEarlier,
     /// The evaluation takes long. [`Filtering::next`] returns the result.
@@ -37,7 +34,7 @@ pub(crate) enum Check {
 pub(crate) struct Filtered {
     pub(crate) operation: Operation,
     pub(crate) message: Message,
-    pub(crate) is_selected: Result<bool, OverBudget>,
+    pub(crate) decision: Decision,
 }
 
 impl Filtering {
@@ -57,17 +54,18 @@ impl Filtering {
         if backlog.take_selected(place) {
             return Check::SelectedEarlier;
         }
-        if let Some(is_selected) = filter.evaluate_briefly(&facts(&message.record)) {
-            return Check::Evaluated { is_selected };
+        if let Some(evaluation) = filter.evaluate_briefly(&facts(&message.record)) {
+            return Check::Evaluated(evaluation);
         }
         let operation = backlog.begin(place);
         let (share, filter, message) = (self.share.clone(), Arc::clone(filter), message.clone());
         self.tasks.spawn(async move {
-            let is_selected = in_background(&share, filter, Arc::clone(&message.record)).await;
+            let evaluated =
+                evaluate_in_background(&share, filter, Arc::clone(&message.record)).await;
             Filtered {
                 operation,
                 message,
-                is_selected,
+                decision: evaluated.into(),
             }
         });
         Check::Pending
@@ -80,51 +78,5 @@ impl Filtering {
     /// The next result, or `None` if no message is being filtered. Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Filtered> {
         self.tasks.join_next().await
-    }
-}
-
-/// Whether the filter selects a record. Lets other tasks run, even if it is called for many records in a row.
-pub(crate) async fn selects(
-    share: &Share,
-    filter: &Arc<Filter>,
-    record: &Arc<ConsumerRecord>,
-) -> Result<bool, OverBudget> {
-    consume_budget().await;
-    match filter.evaluate_briefly(&facts(record)) {
-        Some(is_selected) => Ok(is_selected),
-        None => in_background(share, Arc::clone(filter), Arc::clone(record)).await,
-    }
-}
-
-/// Why the filter fails for a record, if it does.
-pub(crate) async fn error_for(
-    share: &Share,
-    filter: Arc<Filter>,
-    record: Arc<ConsumerRecord>,
-) -> Option<String> {
-    let evaluate = move || filter.error_for(&facts(&record), is_abandoned);
-    flotilla_compute::run(share, evaluate).await.unwrap_or(None)
-}
-
-async fn in_background(
-    share: &Share,
-    filter: Arc<Filter>,
-    record: Arc<ConsumerRecord>,
-) -> Result<bool, OverBudget> {
-    let evaluate = move || filter.evaluate_until(&facts(&record), is_abandoned);
-    let evaluated = flotilla_compute::run(share, evaluate);
-    // Delivering a message is better than losing it.
-    evaluated.await.unwrap_or(Ok(true))
-}
-
-pub(crate) fn facts(record: &ConsumerRecord) -> Facts<'_> {
-    Facts {
-        topic: record.topic.as_str(),
-        partition: record.partition.get(),
-        offset: record.offset.get(),
-        publish_time: record.timestamp,
-        key: record.key.as_deref(),
-        headers: &record.headers,
-        value: record.value.as_deref(),
     }
 }

@@ -40,6 +40,7 @@ mod report;
 mod requests;
 mod retries;
 mod select;
+mod selection_meter;
 mod settings;
 mod subscriptions;
 mod takeover;

@@ -10,15 +10,16 @@ use flotilla_client::internal::subscription_report;
 use flotilla_client::{ClientError, JobOwnership, NodeId, Offset, PartitionIndex, TopicName};
 use flotilla_filter::OverBudget;
 use flotilla_protocol::v1;
-use flotilla_types::WorkName;
+use flotilla_types::{SchemaId, WorkName};
 use flotilla_worker::Clock;
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 use tokio::time::Instant;
 
 use crate::attempted::Attempted;
 use crate::endpoint::Verdict;
-use crate::progress::{Ledger, MessagePlace};
+use crate::progress::{FilterFailure, Ledger, MessagePlace};
 use crate::queue_health::{self, Expiries, QueueGauges, Stalls, UNKNOWN};
+use crate::selection_meter::{self, SelectionMeter};
 use crate::throttle::Restriction;
 use crate::topic::{Blocked, Lag, LagHistory};
 
@@ -29,7 +30,6 @@ const RESULTS_KEPT: usize = 8;
 const ATTEMPTS: &str = "flotilla_push_attempts_total";
 const DEAD_LETTERS: &str = "flotilla_push_dead_letters_total";
 const EXPIRED: &str = "flotilla_push_expired_messages_total";
-const FILTERED: &str = "flotilla_push_filtered_messages_total";
 const LAG_MESSAGES: &str = "flotilla_push_lag_messages";
 const LAG_SECONDS: &str = "flotilla_push_lag_seconds";
 const WINDOW: &str = "flotilla_push_window";
@@ -40,6 +40,7 @@ const PAUSED_BY_FAILURE: &str = "flotilla_push_paused_by_failure";
 
 pub(crate) fn describe_metrics() {
     queue_health::describe_metrics();
+    selection_meter::describe_metrics();
     describe_counter!(
         ATTEMPTS,
         "Requests to endpoints of subscriptions, by the class of the answer's status"
@@ -51,10 +52,6 @@ pub(crate) fn describe_metrics() {
     describe_counter!(
         EXPIRED,
         "Messages that were past their retention before they could be delivered"
-    );
-    describe_counter!(
-        FILTERED,
-        "Messages that were acknowledged without a request, because the filter does not select them"
     );
     describe_gauge!(
         LAG_MESSAGES,
@@ -108,6 +105,7 @@ pub(crate) struct Report {
     queue_gauges: Option<QueueGauges>,
     pub(crate) expiries: Expiries,
     pub(crate) stalls: Stalls,
+    pub(crate) selection: SelectionMeter,
 }
 
 /// The condition of a delivery at the time of a report.
@@ -124,6 +122,9 @@ pub(crate) struct Status {
     /// Whether all partitions were measured recently.
     pub(crate) is_lag_complete: bool,
     pub(crate) queue: Option<v1::QueueStatus>,
+    /// Only if it is of the present filter.
+    pub(crate) filter_failure: Option<FilterFailure>,
+    pub(crate) recent_schemas: Vec<SchemaId>,
 }
 
 struct Gauges {
@@ -136,7 +137,6 @@ struct Gauges {
     paused_by_failure: Gauge,
     dead_letters: Counter,
     expired: Counter,
-    filtered: Counter,
 }
 
 impl Gauges {
@@ -182,11 +182,11 @@ impl Report {
             access_lost: gauge!(ACCESS_LOST, "subscription" => label.clone()),
             paused_by_failure: gauge!(PAUSED_BY_FAILURE, "subscription" => label.clone()),
             dead_letters: counter!(DEAD_LETTERS, "subscription" => label.clone()),
-            expired: counter!(EXPIRED, "subscription" => label.clone()),
-            filtered: counter!(FILTERED, "subscription" => label),
+            expired: counter!(EXPIRED, "subscription" => label),
         };
         gauges.set_lag(None);
         Self {
+            selection: SelectionMeter::new(&name),
             ownership,
             node,
             name,
@@ -264,10 +264,6 @@ impl Report {
         self.gauges.dead_letters.increment(1);
     }
 
-    pub(crate) fn note_filtered(&self) {
-        self.gauges.filtered.increment(1);
-    }
-
     pub(crate) fn note_over_budget(&self, place: MessagePlace, error: OverBudget) {
         let (partition, offset) = (place.source.partition, place.offset);
         tracing::warn!(subscription = %self.name, %partition, %offset, %error, "the filter is too expensive: the message becomes a dead letter");
@@ -342,6 +338,9 @@ impl Report {
         let is_down = status.restriction.is_some_and(Restriction::is_outage);
         let is_lag_known = status.is_lag_complete || self.lag.latest.messages > 0;
         self.gauges.set_lag(is_lag_known.then_some(self.lag.latest));
+        if !status.is_lag_complete && self.lag.latest.age.is_zero() {
+            self.gauges.lag_seconds.set(UNKNOWN);
+        }
         if let Some(queue) = &status.queue {
             self.queue_gauges
                 .get_or_insert_with(|| QueueGauges::new(&self.name))
@@ -397,6 +396,21 @@ impl Report {
         let state = v1::SubscriptionState {
             lag_incomplete: !status.is_lag_complete,
             queue: status.queue,
+            totals: Some(v1::MessageTotals {
+                delivered: ledger.totals.delivered,
+                filtered: ledger.totals.filtered,
+                undecided: ledger.totals.undecided,
+                dead_lettered: ledger.totals.dead_lettered,
+            }),
+            filter_failure: status.filter_failure.map(|failure| v1::FilterFailure {
+                partition: failure.partition,
+                offset: failure.offset,
+                redriven: failure.is_redriven,
+                at_ms: failure.at_ms,
+                error: failure.error,
+            }),
+            undecoded_keys: self.selection.undecoded_key_count(),
+            schema_ids: status.recent_schemas.iter().map(|id| id.get()).collect(),
             ..subscription_report(&state, &outcomes)
         };
         self.ownership.report(state.to_bytes());

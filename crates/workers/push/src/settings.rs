@@ -8,10 +8,10 @@ use flotilla_client::{
     DeliveryOptions, Principal, SubscriptionConfig, SubscriptionSettings, Timestamp,
 };
 use flotilla_filter::{Filter, FilterError};
+use flotilla_selection::Rules;
 use tokio::sync::watch;
 
 use crate::context::OwnedSubscription;
-use crate::decoding::Rules;
 use crate::endpoint::{Recipient, Recipients};
 use crate::report::Report;
 
@@ -159,6 +159,7 @@ impl Settings {
                 "no message is delivered until the filter is changed or removed: {error}"
             )),
         }
+        self.rules.on_filter_error = self.details.delivery.on_filter_error;
         let decoding = self.details.delivery.decode;
         let is_other_decoding = std::mem::replace(&mut self.rules.decoding, decoding) != decoding;
         filter.unwrap_or(false) || is_other_decoding

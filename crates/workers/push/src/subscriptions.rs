@@ -13,6 +13,7 @@ use flotilla_local::LocalQueues;
 use flotilla_net::OutboundClient;
 use flotilla_otlp::Tracer;
 use flotilla_secrets::SecretKeys;
+use flotilla_selection::Decider;
 use flotilla_types::WorkName;
 use flotilla_worker::{Assignment, Clock, Incarnation, JournalPlace, Supervisor, Work};
 use futures::future::BoxFuture;
@@ -20,7 +21,6 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::context::{Context, OwnedSubscription};
-use crate::decoding::Decider;
 use crate::delivery::Delivery;
 use crate::endpoint::{Recipients, Secrets};
 use crate::leases::{self, Leases};
@@ -155,7 +155,7 @@ impl Push {
         };
         let context = Context {
             node_client: self.client.clone(),
-            decider: Decider::new(&client),
+            decider: Decider::new(&client, &owned.work.topic),
             client,
             access: assignment.config.clone(),
             former_ids: progress.ledger().former_ids.clone(),

@@ -37,7 +37,7 @@ use flotilla_client::PartitionIndex;
 pub(crate) use idempotent::send_all;
 pub(crate) use seen::seen_record;
 pub(crate) use stream::{Stream, StreamGauge};
-pub(crate) use subscriptions::{REPEATED_MAX, SUBSCRIPTION};
+pub(crate) use subscriptions::{FILTERING_SUBSCRIPTION, REPEATED_MAX, SUBSCRIPTION};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

@@ -1,5 +1,5 @@
 //! A subscription that delivers the messages of a topic to an endpoint. The endpoint must accept every message, or
-//! the message must become a dead letter.
+//! the message must become a dead letter. A second subscription has a filter, for `accounting`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use flotilla_checker::history::{Action, ClientKind, DeliveryOwner, FencingToken};
 use flotilla_client::admin::{NewSubscription, SubscriptionStart};
 use flotilla_client::{Client, TopicName, WorkName, progress_topic};
-use flotilla_harness::endpoint::serve;
+use flotilla_harness::endpoint::{Handler, Reaction, Reply, Request, serve};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -17,8 +17,10 @@ use super::appender::Appender;
 use super::context::{RequestTimeouts, WorkloadContext};
 use super::endpoint::DeliveryHandler;
 use super::pace::Pace;
+use crate::accounting;
 
 pub(crate) const SUBSCRIPTION: &str = "hook";
+pub(crate) const FILTERING_SUBSCRIPTION: &str = "sieve";
 /// Maximum number of deliveries that a new owner repeats: the outcomes that the previous one may not have stored yet, as
 /// limited by `UNSAVED_MAX` in `flotilla-worker`, and its requests in flight.
 pub(crate) const REPEATED_MAX: usize = 256 + IN_FLIGHT_MAX;
@@ -43,6 +45,7 @@ pub(super) async fn start(
     // Messages are delivered until the end of the final reads.
     context.spawn_server(serve(listener, Arc::new(handler)));
     create(&context.setup_client()?, topic.name.clone(), &url).await?;
+    create_filtering(context, topic.name.clone()).await?;
     processes.spawn(observe_owner(
         context.clone(),
         WorkName::parse(SUBSCRIPTION)?,
@@ -73,6 +76,37 @@ async fn create(client: &Client, topic: TopicName, url: &str) -> anyhow::Result<
         .extend(config.map(|(key, value)| (key.to_owned(), value)));
     client.admin().create_subscription(subscription).await?;
     Ok(())
+}
+
+async fn create_filtering(context: &WorkloadContext, topic: TopicName) -> anyhow::Result<()> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("http://{}/", listener.local_addr()?);
+    context.spawn_server(serve(listener, Arc::new(AcceptingHandler)));
+    let name = WorkName::parse(FILTERING_SUBSCRIPTION)?;
+    let mut subscription = NewSubscription::new(name, topic, &url);
+    subscription.start = SubscriptionStart::Earliest;
+    let config = [
+        ("filter", accounting::FILTER),
+        ("backoff_max_ms", "1000"),
+        ("backoff_min_ms", "100"),
+    ];
+    subscription
+        .config
+        .extend(config.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    let admin = context.setup_client()?.admin();
+    admin.create_subscription(subscription).await?;
+    Ok(())
+}
+
+#[derive(Debug)]
+struct AcceptingHandler;
+
+impl Handler for AcceptingHandler {
+    const BODY_BYTES_MAX: usize = 1 << 20;
+
+    fn handle(&self, _: Request) -> Reaction {
+        Reaction::new(Reply::Status(200))
+    }
 }
 
 /// Records which nodes deliver the messages of a subscription.

@@ -7,7 +7,7 @@ mod error;
 mod input;
 mod output;
 
-use std::ops::Range;
+use flotilla_json::DecimalSpan;
 
 use self::error::Decoded;
 pub use self::error::{DecodeError, DecodeErrorKind};
@@ -37,7 +37,7 @@ pub(crate) fn to_json(
     root: TypeId,
     body: &[u8],
     bytes_max: usize,
-) -> Result<(String, Vec<Range<usize>>), DecodeError> {
+) -> Result<(String, Vec<DecimalSpan>), DecodeError> {
     let text = String::with_capacity(bytes_max.min(64 + 2 * body.len()));
     let output = Json {
         text,
@@ -46,6 +46,11 @@ pub(crate) fn to_json(
     };
     let json = walk(types, root, body, output).map_err(|error| *error)?;
     Ok((json.text, json.decimals))
+}
+
+/// The branch of a value whose type is a union.
+pub(crate) fn branch_index(body: &[u8]) -> Option<usize> {
+    usize::try_from(Input(body).int().ok()?).ok()
 }
 
 fn walk<O: Output>(types: &Types, root: TypeId, body: &[u8], output: O) -> Decoded<O> {
@@ -135,6 +140,8 @@ impl<O: Output> Walker<'_, O> {
     #[inline(never)]
     fn record(&mut self, record: &Record) -> Decoded<()> {
         self.spend(record.fields.len())?;
+        let encoded = self.input.0;
+        let start = self.output.position();
         self.open("{")?;
         for field in &record.fields {
             self.output.separate();
@@ -144,6 +151,11 @@ impl<O: Output> Walker<'_, O> {
                 .map_err(|error| error.inside(Segment::field(&field.name)))?;
         }
         self.close("}");
+        if O::HAS_TEXT && record.is_variable_scale_decimal(self.types) {
+            let mut fields = Input(encoded);
+            self.output
+                .note_decimal_object(start, fields.int()?, fields.bytes()?);
+        }
         Ok(())
     }
 

@@ -1,16 +1,22 @@
 //! What the walker does with the parts of a value: nothing, or write them as JSON.
 
 use std::fmt::{Debug, Write};
-use std::ops::Range;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use flotilla_json::DecimalSpan;
 
 use super::error::{DecodeErrorKind, Decoded};
 use crate::decimal::Decimal;
 use crate::json;
+use crate::limits::AVRO_DECIMAL_BYTES_MAX;
+
+/// A few bytes must not stand for a long number, which the limit of the JSON does not count.
+const LEADING_ZEROS_MAX: usize = 64;
 
 pub(super) trait Output {
+    const HAS_TEXT: bool = false;
+
     /// Checks that the bytes are UTF-8.
     fn string(&mut self, bytes: &[u8]) -> Decoded<()>;
 
@@ -26,6 +32,13 @@ pub(super) trait Output {
         Ok(())
     }
 
+    fn position(&self) -> usize {
+        0
+    }
+
+    /// The object that began at `start` and has just ended is a decimal.
+    fn note_decimal_object(&mut self, _start: usize, _scale: i64, _unscaled: &[u8]) {}
+
     fn check_size(&self) -> Decoded<()> {
         Ok(())
     }
@@ -36,8 +49,7 @@ pub(super) struct Discard;
 pub(super) struct Json {
     pub(super) text: String,
     pub(super) bytes_max: usize,
-    /// Where the text has the digits of decimals.
-    pub(super) decimals: Vec<Range<usize>>,
+    pub(super) decimals: Vec<DecimalSpan>,
 }
 
 impl Output for Discard {
@@ -60,6 +72,8 @@ impl Json {
 }
 
 impl Output for Json {
+    const HAS_TEXT: bool = true;
+
     fn string(&mut self, bytes: &[u8]) -> Decoded<()> {
         self.check_room(bytes.len())?;
         json::write_string(&mut self.text, utf8(bytes)?);
@@ -94,13 +108,36 @@ impl Output for Json {
         if let Some(decimal) = decimal {
             let start = self.text.len();
             decimal.write_text(&mut self.text, bytes);
-            self.decimals.push(start..self.text.len());
+            self.decimals.push(DecimalSpan {
+                span: start - 1..self.text.len() + 1,
+                number: self.text[start..].to_owned(),
+            });
         } else {
             self.check_room(bytes.len())?;
             STANDARD.encode_string(bytes, &mut self.text);
         }
         self.text.push('"');
         Ok(())
+    }
+
+    fn position(&self) -> usize {
+        self.text.len()
+    }
+
+    /// One beyond the limits stays an object, so a filter that compares it fails.
+    fn note_decimal_object(&mut self, start: usize, scale: i64, unscaled: &[u8]) {
+        let Ok(scale) = u16::try_from(scale) else {
+            return;
+        };
+        let scale_max = LEADING_ZEROS_MAX + 3 * unscaled.len();
+        if usize::from(scale) > scale_max || unscaled.len() > AVRO_DECIMAL_BYTES_MAX {
+            return;
+        }
+        let mut number = String::new();
+        let precision = u16::MAX;
+        Decimal { precision, scale }.write_text(&mut number, unscaled);
+        let span = start..self.text.len();
+        self.decimals.push(DecimalSpan { span, number });
     }
 
     fn check_size(&self) -> Decoded<()> {

@@ -3,9 +3,9 @@
 //! The fields of a message can come in any order, and more than once. So each message is first read into a list of
 //! occurrences, which is then sorted by field.
 
-use std::ops::Range;
-
 use std::collections::{BTreeMap, HashMap};
+
+use flotilla_json::DecimalSpan;
 
 use super::decimal::Decimal;
 use super::scalars;
@@ -24,7 +24,7 @@ pub(crate) fn to_json(
     id: MessageId,
     bytes: &[u8],
     bytes_max: usize,
-) -> Result<(String, Vec<Range<usize>>), DecodeError> {
+) -> Result<(String, Vec<DecimalSpan>), DecodeError> {
     // This also bounds the depth.
     validate(table, id, bytes)?;
     let mut writer = Writer {
@@ -58,8 +58,7 @@ struct Writer<'t> {
     out: String,
     bytes_max: usize,
     steps: usize,
-    /// Where `out` has the digits of decimals.
-    decimals: Vec<Range<usize>>,
+    decimals: Vec<DecimalSpan>,
 }
 
 impl Writer<'_> {
@@ -111,10 +110,11 @@ impl Writer<'_> {
         let Some(text) = text else {
             return self.object(message, &occurrences);
         };
-        let start = self.out.len() + 1;
+        let start = self.out.len();
         scalars::write_string(&mut self.out, &text);
         if matches!(message.well_known, Some(WellKnown::Decimal)) {
-            self.decimals.push(start..self.out.len() - 1);
+            let span = start..self.out.len();
+            self.decimals.push(DecimalSpan { span, number: text });
         }
         Ok(())
     }
@@ -132,12 +132,7 @@ impl Writer<'_> {
                 .count();
             let (occurrences, after) = rest.split_at(count);
             rest = after;
-            let is_always_shown = match field.label {
-                Label::Repeated => !field.is_extension,
-                Label::Oneof(_) => false,
-                _ => !field.has_presence() || field.default.is_some(),
-            };
-            if occurrences.is_empty() && !is_always_shown {
+            if occurrences.is_empty() && !field.is_always_shown() {
                 continue;
             }
             self.separate();

@@ -184,6 +184,15 @@ impl Message {
 }
 
 impl Field {
+    /// Whether the JSON has this field even if a payload does not.
+    pub(crate) fn is_always_shown(&self) -> bool {
+        match self.label {
+            Label::Repeated => !self.is_extension,
+            Label::Oneof(_) => false,
+            _ => !self.has_presence() || self.default.is_some(),
+        }
+    }
+
     /// Whether a zero value differs from no value.
     pub(crate) fn has_presence(&self) -> bool {
         self.label != Label::Implicit || matches!(self.kind, Kind::Message(_))

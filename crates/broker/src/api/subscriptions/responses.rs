@@ -8,6 +8,13 @@ const STATUS_DIGITS: usize = 3;
 const HIDDEN: &str = "(the response is shown only to callers that may consume the topic)";
 const HIDDEN_REASON: &str = "(the reason is shown only to callers that may consume the topic)";
 
+/// The error of a filter can quote the message.
+pub(super) fn hide_filter_error(state: &mut v1::SubscriptionState) {
+    if let Some(failure) = &mut state.filter_failure {
+        HIDDEN_REASON.clone_into(&mut failure.error);
+    }
+}
+
 pub(super) fn hide_reasons(state: &mut v1::SubscriptionState) {
     for attempt in &mut state.last_attempts {
         if !attempt.detail.is_empty() {

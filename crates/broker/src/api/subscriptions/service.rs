@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::create::{create_subscription, delete_subscription};
 use super::effects::refuse_ineffective;
-use super::responses::{hide_reasons, hide_responses};
+use super::responses::{hide_filter_error, hide_reasons, hide_responses};
 use super::rewind::{check_cancellation, check_level, check_rewind};
 use super::{
     check_endpoint, check_filter, checked, messages, seal, trace, unknown_subscription, work_id,
@@ -323,6 +323,7 @@ impl LocalCall for v1::ListSubscriptionsRequest {
                 if let Some(state) = &mut subscription.state
                     && !(service.node).may(origin.caller(), AccessAction::Consume, topic)
                 {
+                    hide_filter_error(state);
                     if subscription
                         .later_config
                         .contains_key(DeliveryOptions::MODE_KEY)

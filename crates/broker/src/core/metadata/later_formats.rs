@@ -29,6 +29,8 @@ const QUEUES_LEVEL: FormatLevel = FormatLevel::new(3);
 const DECODING_LEVEL: FormatLevel = FormatLevel::new(3);
 /// From this format level on, a queue can have `max_in_flight` and `save_expiring_unused`.
 const QUEUE_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(4);
+/// From this format level on, a subscription can have `on_filter_error`.
+const FILTER_ERRORS_LEVEL: FormatLevel = FormatLevel::new(4);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -177,6 +179,12 @@ impl Node {
                     QUEUE_OPTIONS_LEVEL,
                     "max_in_flight and save_expiring_unused of queues",
                 )
+                .await;
+            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+        }
+        if subscription_key(command, |key| key == DeliveryOptions::ON_FILTER_ERROR_KEY).is_some() {
+            let required = self
+                .require_level(FILTER_ERRORS_LEVEL, "on_filter_error of subscriptions")
                 .await;
             required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
         }

@@ -66,12 +66,16 @@ impl Admin {
                 if !topic.as_str().starts_with(PREFIX) {
                     partitions.clear();
                 }
-                let ends = self.stored_ends(&topic, &partitions);
+                let uncommitted = self.with_uncommitted_reads();
+                let ends = uncommitted.list_offsets(&topic, &partitions, OffsetSpec::Latest);
                 let starts = self.offsets(&topic, &partitions, OffsetSpec::Earliest);
                 let (ends, starts) = tokio::join!(ends, starts);
-                for (partition, end) in ends {
-                    let name = PartitionName::new(topic.clone(), partition);
-                    lag_in(&mut lags, &name).measure(starts.get(&partition), end);
+                // Without an end, the lag of a partition stays unknown. It has a row even if the group has no offset in it.
+                for end in ends.into_iter().flatten() {
+                    let lag = lag_in(&mut lags, &PartitionName::new(topic.clone(), end.partition));
+                    if let Ok(offset) = end.offset {
+                        lag.measure(starts.get(&end.partition), offset);
+                    }
                 }
             }
             let mut lags: Vec<_> = lags.into_values().collect();
@@ -86,10 +90,13 @@ impl Admin {
         topic: &TopicName,
         partitions: &[PartitionIndex],
     ) -> HashMap<PartitionIndex, Offset> {
-        let uncommitted = Self::new(Arc::new(self.core.with_uncommitted_reads()));
-        uncommitted
+        self.with_uncommitted_reads()
             .offsets(topic, partitions, OffsetSpec::Latest)
             .await
+    }
+
+    fn with_uncommitted_reads(&self) -> Self {
+        Self::new(Arc::new(self.core.with_uncommitted_reads()))
     }
 
     /// Returns the available offsets. Topics that were deleted or are unreachable are omitted.

@@ -22,6 +22,7 @@ mod stop_check;
 mod subscription_backlog;
 mod subscription_outcomes;
 mod subscription_results;
+mod subscription_selection;
 mod subscription_state;
 pub(crate) mod subscriptions;
 pub(crate) mod topics;
@@ -81,6 +82,7 @@ pub use stop_check::{StopCheck, StopObstacle, StopObstacleKind};
 pub use subscription_backlog::{QueueProblem, QueueStatus, SubscriptionBacklog};
 pub use subscription_outcomes::{RedriveOutcome, RequestDetails, RequestOutcome, RewindOutcome};
 pub use subscription_results::{SubscriptionAnswer, SubscriptionResult, TestResult};
+pub use subscription_selection::{FilterFailure, MessageTotals, SelectionStatus};
 pub use subscription_state::{DeliveryAttempt, SubscriptionPhase, SubscriptionState};
 
 pub use subscriptions::{

@@ -49,9 +49,10 @@ pub enum QueueProblem {
 impl SubscriptionBacklog {
     pub(super) fn read(state: &v1::SubscriptionState) -> Self {
         let is_known = !state.lag_incomplete || state.lag_messages > 0;
+        let is_age_known = !state.lag_incomplete || state.lag_ms > 0;
         Self {
             lag_messages: is_known.then_some(state.lag_messages),
-            lag: is_known.then_some(Duration::from_millis(state.lag_ms)),
+            lag: is_age_known.then_some(Duration::from_millis(state.lag_ms)),
             is_complete: !state.lag_incomplete,
             queue: state.queue.map(|queue| QueueStatus {
                 due: queue.due,

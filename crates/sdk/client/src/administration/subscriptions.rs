@@ -14,6 +14,7 @@ use super::Admin;
 use super::owners::{Owned, WorkOwner, without_owners};
 use super::subscription_backlog::SubscriptionBacklog;
 use super::subscription_outcomes::RequestDetails;
+use super::subscription_selection::SelectionStatus;
 use super::subscription_state::SubscriptionState;
 use crate::core::{Call, Repeat};
 use crate::{ClientError, Offset, PartitionIndex};
@@ -71,6 +72,7 @@ pub struct SubscriptionDetails {
     pub delivery: DeliveryOptions,
     pub requests: RequestDetails,
     pub backlog: SubscriptionBacklog,
+    pub selection: SelectionStatus,
     /// Whether all nodes support ids of messages that no other topic or cluster repeats.
     pub has_unique_ids: bool,
     /// When partitions were added to the topic, oldest first.
@@ -369,6 +371,11 @@ fn read_details(subscription: &v1::PushSubscription) -> SubscriptionDetails {
             .state
             .as_ref()
             .map(SubscriptionBacklog::read)
+            .unwrap_or_default(),
+        selection: subscription
+            .state
+            .as_ref()
+            .map(SelectionStatus::read)
             .unwrap_or_default(),
         has_unique_ids: subscription.has_unique_ids,
         partitions_added_at: subscription

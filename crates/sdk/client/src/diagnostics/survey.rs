@@ -18,7 +18,7 @@ use super::group_progress::{self, GroupProgress};
 use crate::administration::{
     Admin, ClusterDescription, ConnectorDescription, ConnectorDetails, FirstRecord, NodeCondition,
     Owned, PartitionDescription, PlacementRisks, Recovery, Replication, Scope, SubscriptionBacklog,
-    SubscriptionDescription, WorkOwner, without_owners,
+    SubscriptionDescription, SubscriptionDetails, WorkOwner, without_owners,
 };
 use crate::{ApiError, ClientError, ServiceList, ServiceQuery, ServiceRegistry};
 
@@ -63,7 +63,7 @@ pub struct ClusterSurvey {
     pub subscriptions: Result<Vec<SubscriptionDescription>, ClientError>,
     pub connectors: Result<Vec<ConnectorDescription>, ClientError>,
     pub subscription_owners: BTreeMap<WorkName, WorkOwner>,
-    subscription_backlogs: BTreeMap<WorkName, SubscriptionBacklog>,
+    subscription_details: BTreeMap<WorkName, SubscriptionDetails>,
     pub connector_owners: BTreeMap<WorkName, WorkOwner>,
     /// Deleted connectors whose replication slots still exist.
     pub deleted_connectors: Vec<ConnectorDescription>,
@@ -244,10 +244,10 @@ impl Surveyor {
                 lags,
                 omitted_lags,
                 subscription_owners: owners(&subscriptions, |one| &one.name),
-                subscription_backlogs: subscriptions
+                subscription_details: subscriptions
                     .iter()
                     .flatten()
-                    .map(|listed| (listed.work.name.clone(), listed.details.backlog))
+                    .map(|listed| (listed.work.name.clone(), listed.details.clone()))
                     .collect(),
                 connector_owners: owners(&connectors, |one| &one.name),
                 subscriptions: subscriptions.map(without_owners),
@@ -355,10 +355,13 @@ impl Surveyor {
 impl ClusterSurvey {
     /// The unfinished messages of a subscription, as far as they are known.
     pub fn backlog_of(&self, subscription: &WorkName) -> SubscriptionBacklog {
-        self.subscription_backlogs
-            .get(subscription)
-            .copied()
-            .unwrap_or_default()
+        let details = self.details_of(subscription);
+        details.map(|details| details.backlog).unwrap_or_default()
+    }
+
+    /// The further settings and the further state of a subscription.
+    pub fn details_of(&self, subscription: &WorkName) -> Option<&SubscriptionDetails> {
+        self.subscription_details.get(subscription)
     }
 
     /// All dead-letter topics that exist, also the empty ones.

@@ -112,7 +112,7 @@ impl Admin {
         let origin = record.as_ref().map(MessagePosition::of);
         match origin {
             Some(origin) if origin.source != position.source => {
-                let record = self.find_record(&origin).await.unwrap_or_default();
+                let record = self.find_original(&origin).await?;
                 // Another topic of this name can have another message there.
                 let is_same =
                     |record: &ConsumerRecord| Some(record.timestamp) == origin.published_at;
@@ -148,12 +148,27 @@ impl Admin {
         }
         let mut messages = Vec::new();
         for origin in origins(&found) {
-            let record = self.find_record(&origin).await.unwrap_or_default();
+            let record = self.find_original(&origin).await?;
             let is_same = |record: &ConsumerRecord| Some(record.timestamp) == origin.published_at;
             let record = record.filter(is_same);
             messages.push(self.assemble(origin, record).await?);
         }
         Ok(FoundTraces { messages, searched })
+    }
+
+    /// `None` if the record no longer exists, or the caller may not read it. A record that cannot be read now is not taken for that.
+    async fn find_original(
+        &self,
+        origin: &MessagePosition,
+    ) -> Result<Option<ConsumerRecord>, ClientError> {
+        match self.find_record(origin).await {
+            Err(error)
+                if !error.code().is_retryable() && error.code() != ErrorCode::CorruptData =>
+            {
+                Ok(None)
+            }
+            found => found,
+        }
     }
 
     /// `None` if the record was deleted.

@@ -8,6 +8,7 @@ pub mod share_groups;
 pub mod subjects;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 pub use flotilla_protocol::v1::CommittedOffset;
@@ -28,8 +29,14 @@ use crate::admin::{
 pub use crate::administration::owners::OwnerRights;
 pub use crate::fetch::BatchOwners;
 use crate::{
-    Client, ClientError, Consumer, ConsumerRecord, FetchOptions, FetchedRecords, StaleReads,
+    Admin, Client, ClientError, Consumer, ConsumerRecord, FetchOptions, FetchedRecords, StaleReads,
 };
+
+/// The client that `admin` belongs to.
+pub fn client_of(admin: &Admin) -> Client {
+    let core = Arc::clone(admin.core());
+    Client { core }
+}
 
 /// The account of the caller in the node's pool for computations.
 pub fn compute_share(client: &Client) -> flotilla_compute::Share {

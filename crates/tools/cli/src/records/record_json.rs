@@ -37,6 +37,9 @@ pub(crate) struct RecordJson<'a> {
     value_base64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_schema_id: Option<u32>,
+    /// The Protobuf message, or the Avro record or branch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_message_type: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_decode_error: Option<String>,
     headers: Vec<HeaderJson<'a>>,
@@ -72,6 +75,7 @@ impl<'a> From<&'a ConsumerRecord> for RecordJson<'a> {
 struct ShownPart<'a> {
     content: Content<'a>,
     schema_id: Option<u32>,
+    message_type: Option<&'a str>,
     error: Option<String>,
 }
 
@@ -85,6 +89,7 @@ impl<'a> ShownPart<'a> {
                     return Self {
                         content: Content::Json(json),
                         schema_id: Some(decoded.id.get()),
+                        message_type: decoded.message_type.as_ref().map(|found| &*found.name),
                         error: None,
                     };
                 }
@@ -94,6 +99,7 @@ impl<'a> ShownPart<'a> {
         Self {
             content: Content::of(bytes),
             schema_id: None,
+            message_type: None,
             error,
         }
     }
@@ -115,6 +121,7 @@ impl<'a> RecordJson<'a> {
             value: value.content,
             value_base64: value.content.base64(),
             value_schema_id: value.schema_id,
+            value_message_type: value.message_type,
             value_decode_error: value.error,
             headers: record.headers.iter().map(HeaderJson::from).collect(),
         }

@@ -7,10 +7,11 @@ use flotilla_api_json::SubscriptionBody;
 use flotilla_client::admin::{DetailedSubscription, NewSubscription, SubscriptionPhase};
 use flotilla_client::{Admin, SubscriptionSettings, WorkName, dead_letter_topic};
 use flotilla_config::subscription_spelling::exact_key;
+use flotilla_selection::Trial;
 use tokio::time::{sleep, timeout};
 
-use super::POLL_INTERVAL;
 use super::arguments::AlterArgs;
+use super::{POLL_INTERVAL, trial};
 use crate::Output;
 use crate::error::CommandError;
 use crate::output::{OutputFormat, Table, one_line};
@@ -29,8 +30,9 @@ pub(super) async fn create(
     let created = created.map_err(CommandError::cluster(format!("create subscription {name}")))?;
     let started = timeout(START_TIMEOUT, started(admin, &name)).await;
     let created = started.ok().flatten().unwrap_or(created);
+    let trial = trial::run(admin, &created).await;
     if format == OutputFormat::Json {
-        output.json(&SubscriptionBody::for_cli(&created))?;
+        output.json(&SubscriptionBody::for_cli(&created).with_trial(trial.as_ref()))?;
     } else {
         output.line(format_args!(
             "subscription {name}: created for topic {}, with the dead-letter topic {}",
@@ -42,6 +44,9 @@ pub(super) async fn create(
             table.row([key.to_owned(), value]);
         }
         output.line(table)?;
+        if let Some(trial) = &trial {
+            trial::write(trial, &created, output);
+        }
     }
     let state = created.work.state;
     if let Some(state) = state.filter(|state| state.phase == SubscriptionPhase::Failing) {
@@ -89,14 +94,36 @@ pub(super) async fn alter(
     let mut after = altering
         .await
         .map_err(CommandError::cluster(format!("alter subscription {name}")))?;
+    let mut keys = set.keys().chain(&args.reset);
+    let trial = if keys.any(|key| Trial::is_affected_by(key)) {
+        trial::run(admin, &after).await
+    } else {
+        None
+    };
     if format == OutputFormat::Json {
         // The response to a change has no state.
         if let Ok(described) = admin.describe_subscription_with_details(name).await {
             after.work.state = described.work.state;
             after.details.requests = described.details.requests;
+            after.details.backlog = described.details.backlog;
+            after.details.selection = described.details.selection;
         }
-        return output.json(&SubscriptionBody::for_cli(&after));
+        return output.json(&SubscriptionBody::for_cli(&after).with_trial(trial.as_ref()));
     }
+    write_change(before.as_ref(), &after, &set, output)?;
+    if let Some(trial) = &trial {
+        trial::write(trial, &after, output);
+    }
+    Ok(())
+}
+
+fn write_change(
+    before: Option<&DetailedSubscription>,
+    after: &DetailedSubscription,
+    set: &BTreeMap<String, String>,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let name = &after.work.name;
     let Some(before) = before else {
         return output.line(format_args!("subscription {name}: altered"));
     };
@@ -104,7 +131,7 @@ pub(super) async fn alter(
         return output.line(format_args!("subscription {name}: unchanged"));
     }
     output.line(format_args!("subscription {name}: altered"))?;
-    output.line(differences(&before, &after, &set))?;
+    output.line(differences(before, after, set))?;
     if before.owner.name != after.owner.name {
         output.line(format_args!("new owner: {}", after.owner.name))?;
     }

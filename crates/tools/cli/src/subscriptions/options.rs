@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
-use flotilla_client::{Decoding, DeliveryMode, DeliveryOrder, MessageFormat, RetryPolicy};
+use flotilla_client::{
+    Decoding, DeliveryMode, DeliveryOptions, DeliveryOrder, FilterErrorPolicy, MessageFormat,
+    RetryPolicy,
+};
 use flotilla_config::subscription_spelling::exact_settings;
 
 use crate::error::CommandError;
@@ -47,6 +50,9 @@ pub(super) struct ConfigOptions {
     /// Deliver only the messages for which this CEL expression is true, such as "message.amount > 100"
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
+    /// What happens to a message for which the filter fails, as on a missing field: skip or dead-letter [default: skip]
+    #[arg(long, value_name = "ACTION", value_parser = parse_filter_error_policy)]
+    on_filter_error: Option<FilterErrorPolicy>,
     /// Use of the schema registry: none, filter (the filter sees the decoded key and value), or body (also deliver JSON)
     /// [default: none]
     #[arg(long, value_name = "WHAT", value_parser = parse_decoding)]
@@ -70,6 +76,7 @@ impl ConfigOptions {
         let policy = self.retry_policy.map(RetryPolicy::as_str);
         let ordering = self.ordering.map(DeliveryOrder::as_str);
         let format = self.format.map(MessageFormat::as_str);
+        let on_filter_error = self.on_filter_error.map(FilterErrorPolicy::as_str);
         let decode = self.decode.map(Decoding::as_str);
         let secrets = (!self.signing_secret.is_empty()).then(|| self.signing_secret.join(","));
         let options = [
@@ -87,6 +94,10 @@ impl ConfigOptions {
             ("max_per_second", self.max_per_second.map(number)),
             ("ordering", ordering.map(str::to_owned)),
             ("filter", self.filter),
+            (
+                DeliveryOptions::ON_FILTER_ERROR_KEY,
+                on_filter_error.map(str::to_owned),
+            ),
             ("decode", decode.map(str::to_owned)),
             ("format", format.map(str::to_owned)),
             ("signing_secrets", secrets),
@@ -111,6 +122,10 @@ fn parse_retry_policy(text: &str) -> Result<RetryPolicy, &'static str> {
 
 fn parse_decoding(text: &str) -> Result<Decoding, &'static str> {
     Decoding::parse(text).ok_or("expected none, filter or body")
+}
+
+fn parse_filter_error_policy(text: &str) -> Result<FilterErrorPolicy, &'static str> {
+    FilterErrorPolicy::parse(text).ok_or("expected skip or dead-letter")
 }
 
 fn parse_format(text: &str) -> Result<MessageFormat, &'static str> {

@@ -88,6 +88,7 @@ fn write_state(detailed: &DetailedSubscription, output: &mut Output) -> Result<(
     };
     output.line("")?;
     write_lag(detailed, output)?;
+    write_selection(detailed, output)?;
     if let Some((done, total)) = state.redrive {
         output.line(format_args!(
             "a redrive has finished {done} of {total} messages: `subscription redrive {name} --cancel` ends it"
@@ -119,6 +120,41 @@ fn write_state(detailed: &DetailedSubscription, output: &mut Output) -> Result<(
             ]);
         }
         output.line(attempts)?;
+    }
+    Ok(())
+}
+
+fn write_selection(
+    detailed: &DetailedSubscription,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let selection = &detailed.details.selection;
+    if let Some(totals) = selection.totals
+        && (detailed.work.config.filter.is_some() || totals.undecided > 0)
+    {
+        output.line(format_args!(
+            "finished: {} delivered, {} filtered, {} undecided and skipped, {} dead-lettered",
+            totals.delivered, totals.filtered, totals.undecided, totals.dead_lettered
+        ))?;
+    }
+    if let Some(failure) = &selection.filter_failure {
+        let origin = if failure.is_redriven {
+            "dead letter"
+        } else {
+            "offset"
+        };
+        output.line(format_args!(
+            "last error of the filter, for {origin} {} of partition {}: {}",
+            failure.offset,
+            failure.partition,
+            one_line(&failure.error)
+        ))?;
+    }
+    if selection.undecoded_keys > 0 {
+        output.line(format_args!(
+            "keys that look encoded, but were passed on unchanged: {}",
+            selection.undecoded_keys
+        ))?;
     }
     Ok(())
 }

@@ -19,7 +19,7 @@ use self::messages::Messages;
 pub(crate) use self::messages::{Message, payload_bytes};
 use self::offers::{Offer, Offers};
 use self::queue::Queue;
-use crate::progress::{Event, Fate, Ledger, MessagePlace, Origin, Progress, Source};
+use crate::progress::{Ending, Event, Fate, Ledger, MessagePlace, Origin, Progress, Source};
 
 pub(crate) struct Backlog {
     progress: Progress,
@@ -226,11 +226,15 @@ impl Backlog {
         self.remove(place);
     }
 
-    /// Like [`finish`](Self::finish). A redrive counts the fates of its messages.
-    pub(crate) fn finish_as(&mut self, place: MessagePlace, fate: Fate) {
-        self.progress.change(match place.source.origin {
-            Origin::Topic => Event::Done(place),
-            Origin::DeadLetters => Event::Redriven(place, fate),
+    /// Like [`finish`](Self::finish), and counts the message: in the totals, or in the tally of its redrive.
+    pub(crate) fn finish_as(&mut self, place: MessagePlace, ending: Ending) {
+        self.progress.change(match (place.source.origin, ending) {
+            (Origin::Topic, _) => Event::Ended(place, ending),
+            (Origin::DeadLetters, Ending::Delivered) => Event::Redriven(place, Fate::Delivered),
+            (Origin::DeadLetters, Ending::DeadLettered) => {
+                Event::Redriven(place, Fate::DeadLettered)
+            }
+            (Origin::DeadLetters, Ending::Filtered | Ending::Undecided) => Event::Done(place),
         });
         self.remove(place);
     }

@@ -13,12 +13,13 @@ use crate::topic::{Measured, Survey};
 use crate::{expiry, pausing, retries};
 
 /// A change of any other key may have repaired the endpoint.
-const KEYS_WITHOUT_REPAIR: [&str; 8] = [
+const KEYS_WITHOUT_REPAIR: [&str; 9] = [
     "filter",
     "max_attempts",
     "max_in_flight",
     "max_per_second",
     "max_redrives",
+    "on_filter_error",
     "ordering",
     "pause_after_ms",
     "share_group",

@@ -10,13 +10,14 @@
 //!
 //! A single task owns all parts, and each part owns its state and its tasks. The loop waits for the next event of any
 //! part and applies it. `pipeline` moves messages between the parts, and `control` applies changes from outside. In a queue,
-//! leases take the place of attempts, and `pull` connects them. Messages that need a schema are filtered by `decoding`.
+//! leases take the place of attempts, and `pull` connects them. `selection` applies the results of `filtering`, and of
+//! `decoding` for messages that need a schema.
 
 mod address_check;
 mod control;
-mod decode;
 mod pipeline;
 mod pull;
+mod selection;
 mod status;
 
 use std::ops::ControlFlow;
@@ -222,7 +223,7 @@ impl Delivery {
             DeliveryEvent::Saved(Ok(())) => self.on_saved(),
             DeliveryEvent::Attempted(attempted) => self.on_attempted(&attempted),
             DeliveryEvent::Lease(event) => self.on_lease_event(event),
-            DeliveryEvent::Filtered(filtered) => self.on_filtered(&filtered),
+            DeliveryEvent::Filtered(filtered) => self.on_filtered(filtered),
             DeliveryEvent::Decoded(batch) => self.on_decoded(batch),
             DeliveryEvent::DeadLetter(written) => self.on_dead_letter(written),
             DeliveryEvent::Read(read) => self.on_read(read),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use flotilla_client::admin::AttemptOutcome;
 use flotilla_client::{Offset, PartitionIndex, Timestamp};
-use flotilla_filter::OverBudget;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
@@ -16,10 +15,9 @@ use crate::backlog::{Message, Operation};
 use crate::dead_letters::Written;
 use crate::endpoint::{Ended, Health, Verdict};
 use crate::expiry::{self, ExpiryEvent};
-use crate::filtering::{Check, Filtered};
 use crate::leases::Leases;
 use crate::pausing;
-use crate::progress::{Fate, MessagePlace, OpenMessage, Origin, Waiting};
+use crate::progress::{Ending, MessagePlace, OpenMessage, Origin, Waiting};
 use crate::reading::Read;
 use crate::retries::{self, Cause, NextStep};
 use crate::throttle::{Restriction, Sample, later};
@@ -122,37 +120,10 @@ impl Delivery {
         }
     }
 
-    pub(super) fn on_filtered(&mut self, filtered: &Filtered) {
-        if !self.backlog.end(filtered.operation) {
-            return;
-        }
-        let place = filtered.operation.place();
-        let is_selected = match filtered.is_selected {
-            Ok(is_selected) => is_selected,
-            Err(error) => return self.on_over_budget(place, &filtered.message, error),
-        };
-        self.note_filtered(place, is_selected);
-        if is_selected {
-            self.backlog.note_selected(place);
-            self.resume(place);
-        }
-    }
-
     /// Makes a message due again that has waited for the filter or for decoding.
     pub(super) fn resume(&mut self, place: MessagePlace) {
         self.reading.requeue(place, 0, &mut self.backlog);
         self.backlog.exempt_from_rate(place);
-    }
-
-    pub(super) fn on_over_budget(
-        &mut self,
-        place: MessagePlace,
-        message: &Message,
-        error: OverBudget,
-    ) {
-        self.report.note_over_budget(place, error);
-        let reason = format!("{error}: simplify the filter, then redrive the message");
-        self.write_unattempted_letter(place, message, reason);
     }
 
     /// It is not known whether the endpoint wants the message, so it is neither sent nor dropped.
@@ -210,7 +181,7 @@ impl Delivery {
         let step = NextStep::after(attempted, open, cause, self.settings.config(), now);
         self.attempts.record(attempted, step.outcome());
         match step {
-            NextStep::Finish => self.finish_as(place, Fate::Delivered),
+            NextStep::Finish => self.finish_as(place, Ending::Delivered),
             NextStep::Retry(open) => {
                 retries::schedule(place, open, &mut self.backlog, &self.reading)
             }
@@ -256,8 +227,8 @@ impl Delivery {
         }
     }
 
-    fn finish_as(&mut self, place: MessagePlace, fate: Fate) {
-        self.backlog.finish_as(place, fate);
+    pub(super) fn finish_as(&mut self, place: MessagePlace, ending: Ending) {
+        self.backlog.finish_as(place, ending);
         self.reading.read_on(place.source, self.backlog.ledger());
     }
 
@@ -267,7 +238,7 @@ impl Delivery {
             .on_written(written, &self.backlog, &mut self.report);
         for operation in stored {
             if self.backlog.end(operation) {
-                self.finish_as(operation.place(), Fate::DeadLettered);
+                self.finish_as(operation.place(), Ending::DeadLettered);
             }
         }
         self.read_expiring();
@@ -303,6 +274,7 @@ impl Delivery {
         match event {
             ExpiryEvent::Read(expiring) => expiring.save(
                 self.settings.rules(),
+                self.context.now(),
                 &mut self.backlog,
                 &mut self.reading,
                 &mut self.dead_letters,
@@ -344,39 +316,9 @@ impl Delivery {
             || self.attempts.in_flight() >= window
             || self.reading.has_enough_refetches(window)
             || self.filtering.is_full()
+            || self.has_too_many_letters()
             || self.batches.is_full()
             || self.has_too_much_json()
             || self.backlog.progress().is_behind()
-    }
-
-    /// Returns whether an attempt can start now. A message that is filtered in the background is due again afterwards.
-    fn apply_rules(&mut self, place: MessagePlace, message: &Message) -> bool {
-        let rules = self.settings.rules();
-        if rules.decodes(&message.record) {
-            return self.apply_decoding(place, message);
-        }
-        let Some(filter) = &rules.filter else {
-            return true;
-        };
-        match self
-            .filtering
-            .check(filter, place, message, &mut self.backlog)
-        {
-            Check::Evaluated { is_selected } => {
-                self.note_filtered(place, is_selected);
-                is_selected
-            }
-            Check::SelectedEarlier => true,
-            Check::Pending => false,
-        }
-    }
-
-    /// Counts a result of the filter, and finishes the message if it is not selected.
-    pub(super) fn note_filtered(&mut self, place: MessagePlace, is_selected: bool) {
-        self.throttle.recovery_mut().note_filtered(is_selected);
-        if !is_selected {
-            self.report.note_filtered();
-            self.reading.finish(place, &mut self.backlog);
-        }
     }
 }

@@ -45,6 +45,7 @@ impl Delivery {
             || is_cache_full
             || self.reading.has_enough_refetches(REFETCH_WINDOW)
             || self.filtering.is_full()
+            || self.has_too_many_letters()
             || self.batches.is_full()
             || self.backlog.progress().unsaved_count() >= QUEUE_LEASES_MAX as u64
     }

@@ -65,6 +65,9 @@ impl HeaderRules {
         if attempt.is_test {
             headers.push(text(TEST, "true".to_owned()));
         }
+        if record.value.is_none() {
+            headers.push(text("x-kb-tombstone", "true".to_owned()));
+        }
         if let Some(key) = &record.key {
             headers.push(("x-kb-key".to_owned(), key.to_vec()));
         }

@@ -4,11 +4,14 @@
 mod lookups;
 mod marks;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_client::{ClientError, FetchedRecords, Offset, PartitionIndex};
+use flotilla_client::{
+    ClientError, FetchedRecords, FilterErrorPolicy, Offset, PartitionIndex, Timestamp,
+};
+use flotilla_selection::{Decider, Decision, Rules};
 use flotilla_types::ErrorChain;
 use flotilla_worker::Tasks;
 
@@ -17,9 +20,10 @@ use self::marks::{expiring, needs_mark, overdue};
 use crate::backlog::Backlog;
 use crate::context::Context;
 use crate::dead_letters::DeadLetters;
-use crate::decoding::{Decider, Decision, Rules};
 use crate::endpoint::{Ended, Health, Verdict};
-use crate::progress::{Event, Ledger, MessagePlace, Origin, Progress, Source, SourceProgress};
+use crate::progress::{
+    Ending, Event, FilterFailure, Ledger, MessagePlace, Origin, Progress, Source, SourceProgress,
+};
 use crate::reading::Reading;
 use crate::report::Report;
 use crate::select::select;
@@ -54,7 +58,7 @@ pub(crate) struct Expiring {
     fetched: Result<FetchedRecords, ClientError>,
     /// The rules at the time of the read, and the records that their filter does not select.
     rules: Rules,
-    unselected: BTreeSet<Offset>,
+    unselected: BTreeMap<Offset, Decision>,
 }
 
 impl Expiry {
@@ -141,7 +145,7 @@ impl Expiry {
                     Ok(fetched) if rules.filter.is_some() => {
                         unselected(&decider, &rules, fetched, end).await
                     }
-                    _ => BTreeSet::new(),
+                    _ => BTreeMap::new(),
                 };
                 Expiring {
                     source,
@@ -186,6 +190,7 @@ impl Expiring {
     pub(crate) fn save(
         self,
         rules: &Rules,
+        now: Timestamp,
         backlog: &mut Backlog,
         reading: &mut Reading,
         dead_letters: &mut DeadLetters,
@@ -197,7 +202,7 @@ impl Expiring {
             end,
             fetched,
             rules: applied,
-            unselected,
+            mut unselected,
         } = self;
         if applied != *rules {
             return;
@@ -244,17 +249,22 @@ impl Expiring {
             let Some(open) = open.filter(|_| !backlog.is_busy_briefly(place)) else {
                 continue;
             };
-            if !unselected.contains(&offset) {
-                let message = reading.message(record, source.origin);
-                letters.push(dead_letters.prepare(
-                    backlog.begin_letter(place),
-                    open,
-                    &message,
-                    &ended,
-                ));
-            } else {
-                report.note_filtered();
-                reading.finish(place, backlog);
+            match (unselected.remove(&offset), &rules.filter) {
+                (Some(Decision::Undecided(error)), Some(filter)) => {
+                    let failure = FilterFailure::new(filter, place, error, now);
+                    backlog.progress_mut().note_filter_failure(failure);
+                    report.selection.note_undecided(FilterErrorPolicy::Skip);
+                    backlog.finish_as(place, Ending::Undecided);
+                }
+                (Some(_), _) => {
+                    report.selection.note_filtered();
+                    backlog.finish_as(place, Ending::Filtered);
+                }
+                (None, _) => {
+                    let message = reading.message(record, source.origin);
+                    let operation = backlog.begin_letter(place);
+                    letters.push(dead_letters.prepare(operation, open, &message, &ended));
+                }
             }
         }
         dead_letters.write_in_order(letters);
@@ -262,32 +272,36 @@ impl Expiring {
     }
 }
 
-/// The offsets before `end` that the filter is known not to select.
+/// The decisions about the records before `end` that are known to be skipped.
 async fn unselected(
     decider: &Decider,
     rules: &Rules,
     fetched: &FetchedRecords,
     end: Offset,
-) -> BTreeSet<Offset> {
+) -> BTreeMap<Offset, Decision> {
     let records = fetched
         .records
         .iter()
         .take_while(|record| record.offset < end);
     let records: Vec<_> = records.cloned().map(Arc::new).collect();
-    let mut offsets = BTreeSet::new();
+    let mut offsets = BTreeMap::new();
     let mut rest = &records[..];
     while !rest.is_empty()
         && let Ok(decisions) = decider.decide_first(rules, rest).await
     {
-        for (record, decision) in rest.iter().zip(&decisions) {
+        let (decided, later) = rest.split_at(decisions.len());
+        for (record, decision) in decided.iter().zip(decisions) {
             match decision {
+                Decision::Undecided(_) if rules.on_filter_error != FilterErrorPolicy::Skip => {}
                 Decision::Selected { .. } | Decision::Undecodable(_) => {}
-                Decision::Unselected { .. } => offsets.extend([record.offset]),
+                Decision::Unselected | Decision::Undecided(_) => {
+                    offsets.insert(record.offset, decision);
+                }
                 // Retention waits neither for such a filter nor for the registry, so the rest is kept as dead letters.
                 Decision::OverBudget(_) | Decision::Held(_) => return offsets,
             }
         }
-        rest = &rest[decisions.len()..];
+        rest = later;
     }
     offsets
 }

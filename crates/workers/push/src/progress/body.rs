@@ -11,12 +11,14 @@ use flotilla_worker::{Entry, Incarnation, Progress};
 use super::catch_up::CatchUp;
 use super::endpoint_state::EndpointState;
 use super::failing::Failing;
+use super::filter_failure::FilterFailure;
 use super::former_ids::FormerIds;
 use super::handed_lease::HandedLease;
 use super::handled::{Fate, Handled, Rewound, Tally};
 use super::ledger::{Event, Ledger, MessagePlace, Origin, Redrive, Source, SourceProgress};
 use super::letters::{Letters, Ranges, Selection};
 use super::open_message::{FailedLease, OpenMessage, Waiting};
+use super::totals::{Ending, Totals};
 
 #[derive(Encode, Decode)]
 struct SnapshotBody {
@@ -51,6 +53,10 @@ struct SnapshotBody {
     has_leased: Option<bool>,
     #[n(14)]
     merged_until_ms: Option<i64>,
+    #[n(15)]
+    totals: Option<Totals>,
+    #[n(16)]
+    filter_failure: Option<FilterFailure>,
     #[n(20)]
     former_ids: Option<FormerIds>,
 }
@@ -58,7 +64,11 @@ struct SnapshotBody {
 #[derive(Encode, Decode)]
 enum EventBody {
     #[n(0)]
-    Done(#[n(0)] PlaceBody, #[n(1)] Option<Fate>),
+    Done(
+        #[n(0)] PlaceBody,
+        #[n(1)] Option<Fate>,
+        #[n(2)] Option<Ending>,
+    ),
     #[n(1)]
     Retry(#[n(0)] PlaceBody, #[n(1)] MessageBody),
     #[n(2)]
@@ -71,6 +81,9 @@ enum EventBody {
         is_dead_letter: bool,
         #[n(3)]
         later: Option<LaterBody>,
+        /// Like `later`. It is a field of its own, because releases that know `later` do not know this event.
+        #[n(4)]
+        filter_failure: Option<FilterFailure>,
     },
     #[n(3)]
     StartRedrive(#[n(0)] RedriveBody),
@@ -282,6 +295,8 @@ fn snapshot_body(incarnation: Incarnation, ledger: Ledger) -> SnapshotBody {
         endpoint: ledger.endpoint,
         has_leased: ledger.has_leased.then_some(true),
         merged_until_ms: ledger.merged_until_ms,
+        totals: (ledger.totals != Totals::default()).then_some(ledger.totals),
+        filter_failure: ledger.filter_failure,
         leases: (!ledger.leases.is_empty()).then(|| leases_body(ledger.leases)),
         marks: ledger
             .marks
@@ -311,6 +326,8 @@ fn read_snapshot(body: SnapshotBody) -> (Incarnation, Ledger) {
         endpoint: body.endpoint,
         has_leased: body.has_leased.unwrap_or_default(),
         merged_until_ms: body.merged_until_ms,
+        totals: body.totals.unwrap_or_default(),
+        filter_failure: body.filter_failure,
         leases: read_leases(body.leases.unwrap_or_default()),
         marks: body.marks.into_iter().map(read_mark).collect(),
         former_ids: body.former_ids,
@@ -322,8 +339,10 @@ fn read_snapshot(body: SnapshotBody) -> (Incarnation, Ledger) {
 
 fn event_body(event: Event) -> EventBody {
     match event {
-        Event::Done(place) => EventBody::Done(place_body(place), None),
-        Event::Redriven(place, fate) => EventBody::Done(place_body(place), Some(fate)),
+        Event::Done(place) => EventBody::Done(place_body(place), None, None),
+        Event::Ended(place, ending) => EventBody::Done(place_body(place), None, Some(ending)),
+        Event::FilterFailed(failure) => idle_rewind(None, Some(*failure)),
+        Event::Redriven(place, fate) => EventBody::Done(place_body(place), Some(fate), None),
         Event::Retry(place, message) => EventBody::Retry(place_body(place), message_body(message)),
         Event::Rewind {
             number,
@@ -334,6 +353,7 @@ fn event_body(event: Event) -> EventBody {
             offsets: numbers(offsets),
             is_dead_letter: origin == Origin::DeadLetters,
             later: None,
+            filter_failure: None,
         },
         Event::StartRedrive(redrive) => EventBody::StartRedrive(redrive_body(redrive)),
         Event::EndRedrive => EventBody::EndRedrive,
@@ -370,11 +390,16 @@ fn event_body(event: Event) -> EventBody {
 }
 
 fn later_body(later: LaterBody) -> EventBody {
+    idle_rewind(Some(later), None)
+}
+
+fn idle_rewind(later: Option<LaterBody>, filter_failure: Option<FilterFailure>) -> EventBody {
     EventBody::Rewind {
         number: 0,
         offsets: BTreeMap::new(),
         is_dead_letter: false,
-        later: Some(later),
+        later,
+        filter_failure,
     }
 }
 
@@ -397,8 +422,9 @@ fn read_later(later: LaterBody) -> Event {
 
 fn read_event(event: EventBody) -> Event {
     match event {
-        EventBody::Done(place, None) => Event::Done(read_place(&place)),
-        EventBody::Done(place, Some(fate)) => Event::Redriven(read_place(&place), fate),
+        EventBody::Done(place, None, None) => Event::Done(read_place(&place)),
+        EventBody::Done(place, None, Some(ending)) => Event::Ended(read_place(&place), ending),
+        EventBody::Done(place, Some(fate), _) => Event::Redriven(read_place(&place), fate),
         EventBody::Retry(place, message) => {
             Event::Retry(read_place(&place), read_message(&message))
         }
@@ -406,10 +432,15 @@ fn read_event(event: EventBody) -> Event {
             later: Some(later), ..
         } => read_later(later),
         EventBody::Rewind {
+            filter_failure: Some(failure),
+            ..
+        } => Event::FilterFailed(Box::new(failure)),
+        EventBody::Rewind {
             number,
             offsets,
             is_dead_letter,
             later: None,
+            filter_failure: None,
         } => Event::Rewind {
             number,
             origin: read_origin(is_dead_letter),
@@ -656,6 +687,38 @@ mod tests {
     use crate::progress::ledger::Redrive;
     use crate::progress::letters::{Ranges, Selection};
 
+    fn first_place() -> MessagePlace {
+        read_place(&PlaceBody {
+            is_dead_letter: false,
+            partition: 0,
+            offset: 0,
+        })
+    }
+
+    fn filter_failure() -> Event {
+        let filter = flotilla_filter::Filter::parse("message.n > 1").unwrap();
+        let at = Timestamp::from_millis(5);
+        let failure = FilterFailure::new(&filter, first_place(), "no n".to_owned(), at);
+        Event::FilterFailed(Box::new(failure))
+    }
+
+    #[test]
+    fn earlier_releases_read_a_counted_message_as_done() {
+        #[derive(Decode)]
+        enum Released {
+            #[n(0)]
+            Done(#[n(0)] PlaceBody, #[n(1)] Option<Fate>),
+        }
+        let mut bytes = Vec::new();
+        minicbor::encode(
+            event_body(Event::Ended(first_place(), Ending::Filtered)),
+            &mut bytes,
+        )
+        .unwrap();
+        let Released::Done(place, fate) = minicbor::decode(&bytes).unwrap();
+        assert_eq!((read_place(&place), fate), (first_place(), None));
+    }
+
     #[test]
     fn entries_round_trip() {
         let place = |is_dead_letter, offset| {
@@ -690,6 +753,8 @@ mod tests {
         };
         let events = vec![
             Event::Done(place(true, 4)),
+            Event::Ended(place(false, 3), Ending::Undecided),
+            filter_failure(),
             Event::Retry(place(false, 5), message),
             Event::Rewind {
                 number: 7,
@@ -755,6 +820,7 @@ mod tests {
             Event::Expedite { waiting, at_ms: 5 },
             Event::Rewound(6, Rewound::default()),
             Event::CancelRedrives { number: 8, queued },
+            filter_failure(),
         ];
         let bodies: Vec<_> = events.iter().cloned().map(event_body).collect();
         let mut bytes = Vec::new();

@@ -17,11 +17,13 @@ use flotilla_types::{Offset, PartitionIndex, TopicId};
 use super::catch_up::CatchUp;
 use super::endpoint_state::EndpointState;
 use super::failing::Failing;
+use super::filter_failure::FilterFailure;
 use super::former_ids::FormerIds;
 use super::handed_lease::HandedLease;
 use super::handled::{Fate, Handled, Outcome, Rewound, Tally};
 use super::letters::{Letters, Ranges, Selections};
 use super::open_message::{OpenMessage, Waiting};
+use super::totals::{Ending, Totals};
 
 /// Maximum number of marks. A mark records the end offsets of the partitions at one point in time.
 pub(crate) const MARKS_MAX: usize = 400;
@@ -128,13 +130,18 @@ pub(crate) struct Ledger {
     pub(crate) has_leased: bool,
     /// See [`Event::Merged`]. A rewind resets it.
     pub(crate) merged_until_ms: Option<i64>,
+    pub(crate) totals: Totals,
+    pub(crate) filter_failure: Option<FilterFailure>,
 }
 
 /// A persistent change of the ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// The message was delivered, dropped or dead-lettered.
+    /// The message is finished, and is not counted: it is gone or a dead letter, or an earlier release has finished it.
     Done(MessagePlace),
+    /// Like `Done`, for a message of the topic that is counted.
+    Ended(MessagePlace, Ending),
+    FilterFailed(Box<FilterFailure>),
     /// Like `Done`, for a dead letter that was attempted.
     Redriven(MessagePlace, Fate),
     Retry(MessagePlace, OpenMessage),
@@ -358,6 +365,11 @@ impl Ledger {
     pub(crate) fn apply(&mut self, event: &Event) {
         match event {
             Event::Done(place) => self.finish(*place),
+            Event::Ended(place, ending) => {
+                self.finish(*place);
+                self.totals.add(*ending);
+            }
+            Event::FilterFailed(failure) => self.filter_failure = Some((**failure).clone()),
             Event::Redriven(place, fate) => {
                 self.finish(*place);
                 match (&mut self.redrive, fate) {

@@ -4,6 +4,7 @@ mod body;
 mod catch_up;
 mod endpoint_state;
 mod failing;
+mod filter_failure;
 mod former_ids;
 mod handed_lease;
 mod handled;
@@ -11,6 +12,7 @@ mod ledger;
 mod letters;
 mod lost_messages;
 mod open_message;
+mod totals;
 
 use std::collections::BTreeMap;
 
@@ -21,6 +23,7 @@ use flotilla_worker::{Journal, JournalPlace};
 pub(crate) use self::catch_up::CatchUp;
 pub(crate) use self::endpoint_state::EndpointState;
 pub(crate) use self::failing::{FailedAttempt, Failing};
+pub(crate) use self::filter_failure::FilterFailure;
 pub(crate) use self::former_ids::FormerIds;
 pub(crate) use self::handed_lease::{Grant, HandedLease, LeaseState};
 pub(crate) use self::handled::{Fate, Rewound};
@@ -30,6 +33,7 @@ pub(crate) use self::ledger::{
 };
 pub(crate) use self::letters::{Letters, Ranges, Selection, Selections};
 pub(crate) use self::open_message::{FailedLease, OpenMessage, Waiting};
+pub(crate) use self::totals::Ending;
 
 /// Adds each event that changes the ledger to the journal.
 pub(crate) struct Progress {
@@ -116,6 +120,13 @@ impl Progress {
     /// Records that the next message was read. This is no event, because a successor reads the message again.
     pub(crate) fn note_read(&mut self, place: MessagePlace) {
         self.ledger.read(place);
+    }
+
+    pub(crate) fn note_filter_failure(&mut self, failure: FilterFailure) {
+        match &mut self.ledger.filter_failure {
+            Some(latest) if failure.repeats(latest) => *latest = failure,
+            _ => self.change(Event::FilterFailed(Box::new(failure))),
+        }
     }
 
     /// Returns when an append has completed. An error means that another node has taken over. Cancel safe.

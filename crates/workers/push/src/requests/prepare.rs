@@ -10,10 +10,10 @@ use flotilla_client::{
     PartitionIndex, Timestamp, TopicId, TopicName,
 };
 use flotilla_filter::Filter;
+use flotilla_selection::{Decider, Decision, Rules};
 use tokio::time::sleep;
 
 use crate::context::Context;
-use crate::decoding::{Decider, Decision, Rules};
 use crate::progress::{Ledger, Letters, Origin, Ranges, Redrive, Selection, Selections};
 use crate::reading::Rewind;
 use crate::topic::{fetch_again, offsets};
@@ -213,9 +213,11 @@ async fn accepted(
     let rules = Rules {
         filter: Some(Arc::clone(filter)),
         decoding: topics.decoding,
+        ..Rules::default()
     };
     let failure = |cause: String| ClientError::from(ApiError::new(ErrorCode::Internal, cause));
     let mut offsets = Vec::new();
+    let mut undecided_count = 0;
     let mut rest = &records[..];
     while !rest.is_empty() {
         let decisions = topics.decider.decide_first(&rules, rest).await;
@@ -226,7 +228,8 @@ async fn accepted(
             let offset = record.offset;
             match decision {
                 Decision::Selected { .. } => offsets.push(offset),
-                Decision::Unselected { .. } => {}
+                Decision::Unselected => {}
+                Decision::Undecided(_) => undecided_count += 1,
                 Decision::OverBudget(error) => {
                     tracing::warn!(%topic, %partition, %offset, %error, "the filter of a redrive is too expensive: the dead letter stays for a later redrive");
                 }
@@ -237,6 +240,9 @@ async fn accepted(
             }
         }
         rest = &rest[decisions.len()..];
+    }
+    if undecided_count > 0 {
+        tracing::warn!(topic = %topics.dead_letters, count = undecided_count, "the filter of a redrive fails for dead letters: they stay for a later redrive");
     }
     Ok(offsets)
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use flotilla_client::ClientError;
 use flotilla_client::admin::{
     RedriveOptions, SubscriptionAnswer, SubscriptionRequest, SubscriptionResult, TestResult,
 };
@@ -26,8 +27,7 @@ pub(crate) struct Queries {
 
 pub(crate) struct QueryResult {
     request: u64,
-    /// `None` if the request failed.
-    result: Option<SubscriptionResult>,
+    result: Result<SubscriptionResult, ClientError>,
 }
 
 impl Queries {
@@ -71,23 +71,28 @@ impl Queries {
     /// Adds the result to the report. Returns false if the request failed. It is repeated later.
     pub(crate) fn on_result(&mut self, result: QueryResult, report: &mut Report) -> bool {
         let QueryResult { request, result } = result;
-        let Some(result) = result else {
-            self.started.remove(&request);
-            return false;
-        };
-        report.note_result(SubscriptionAnswer { request, result });
-        true
+        match result {
+            Ok(result) => {
+                report.note_result(SubscriptionAnswer { request, result });
+                true
+            }
+            Err(error) => {
+                report.note_failure(format!(
+                    "cannot count the dead letters for a dry run: {error}"
+                ));
+                self.started.remove(&request);
+                false
+            }
+        }
     }
 
     fn start_dry_run(&mut self, request: u64, options: RedriveOptions, ledger: &Ledger) {
         let (topics, redriven) = (Topics::of(&self.context), Redriven::of(ledger));
         self.tasks.spawn(async move {
             let redrive = prepare::redrive(&topics, request, options, redriven).await;
-            let result = redrive
-                .ok()
-                .map(|redrive| SubscriptionResult::RedriveDryRun {
-                    messages: redrive.total(),
-                });
+            let result = redrive.map(|redrive| SubscriptionResult::RedriveDryRun {
+                messages: redrive.total(),
+            });
             QueryResult { request, result }
         });
     }
@@ -102,7 +107,7 @@ impl Queries {
                 Some(problem) => (None, problem),
                 None => recipient.test(&outbound, topic, request).await,
             };
-            let result = Some(SubscriptionResult::Test(TestResult {
+            let result = Ok(SubscriptionResult::Test(TestResult {
                 duration: started.elapsed(),
                 status,
                 detail,

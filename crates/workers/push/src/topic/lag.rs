@@ -42,6 +42,8 @@ pub(crate) struct Measured {
     pub(super) unread: BTreeMap<PartitionIndex, Range<Offset>>,
     /// A partition whose leader has not responded.
     pub(super) unreachable: Option<PartitionIndex>,
+    /// Whether the oldest unfinished message of a partition could not be read, so that its age is missing in `lag`.
+    pub(super) lacks_age: bool,
     pub(crate) at: Timestamp,
     /// High watermarks of the partitions with unfinished messages.
     pub(crate) ends: BTreeMap<PartitionIndex, Offset>,
@@ -196,6 +198,7 @@ pub(crate) async fn measure(
     .await;
     skip_gaps(&mut unread, &oldest);
     skip_gaps(&mut unread, &oldest_unread);
+    let mut lacks_age = false;
     let mut unfinished_ends = BTreeMap::new();
     for (partition, known, high_watermark) in behind {
         let from = |offset: Offset| high_watermark.get().saturating_sub(offset.get());
@@ -211,7 +214,7 @@ pub(crate) async fn measure(
                 let age = Duration::from_millis(u64::try_from(age_ms).unwrap_or_default());
                 lag.age = lag.age.max(age);
             }
-            None => {}
+            None => lacks_age = true,
         }
         lag.messages += messages;
         unfinished_ends.insert(partition, high_watermark);
@@ -235,6 +238,7 @@ pub(crate) async fn measure(
         unreadable: unreadable.collect(),
         unread,
         unreachable,
+        lacks_age,
         at: now,
         ends: unfinished_ends,
         high_watermarks,

@@ -29,6 +29,8 @@ pub(crate) struct LagMeter {
     unreachable: Option<PartitionIndex>,
     /// When all partitions were last measured, or else when this node took over.
     completed_at: Instant,
+    /// Since when no measurement has found the age of all unfinished messages.
+    undated_since: Option<Instant>,
 }
 
 impl LagMeter {
@@ -42,6 +44,7 @@ impl LagMeter {
             unread: BTreeMap::new(),
             unreachable: None,
             completed_at: Instant::now(),
+            undated_since: None,
         }
     }
 
@@ -76,6 +79,11 @@ impl LagMeter {
         if measured.unreachable.is_none() {
             self.completed_at = Instant::now();
         }
+        if measured.lacks_age {
+            self.undated_since.get_or_insert_with(Instant::now);
+        } else {
+            self.undated_since = None;
+        }
         self.arrivals.note(&measured.high_watermarks)
     }
 
@@ -94,14 +102,22 @@ impl LagMeter {
         !self.unread.is_empty()
             && self.unreachable.is_none()
             && self.completed_at.elapsed() < UNREACHABLE_AFTER
+            && !self.lacks_ages()
+    }
+
+    fn lacks_ages(&self) -> bool {
+        self.undated_since
+            .is_some_and(|since| since.elapsed() >= UNREACHABLE_AFTER)
     }
 
     /// Explains what cannot be read, if that has lasted for a while.
     pub(crate) fn outage(&self) -> Option<String> {
-        if self.completed_at.elapsed() < UNREACHABLE_AFTER {
-            return None;
-        }
         let topic = &self.context.topic;
+        if self.completed_at.elapsed() < UNREACHABLE_AFTER {
+            return self.lacks_ages().then(|| {
+                format!("some unfinished messages of topic {topic} cannot be read in time, so they can be older than the lag says: run `flotilla doctor`")
+            });
+        }
         let partition = match self.unreachable {
             Some(partition) => format!("partition {partition}"),
             None => "a partition".to_owned(),

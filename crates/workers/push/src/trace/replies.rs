@@ -6,10 +6,11 @@ use bytes::Bytes;
 use flotilla_client::admin::{
     AttemptOutcome, DeliveryState, DeliveryStepKind, DeliveryTrace, MessagePosition,
 };
-use flotilla_client::internal::{compute_share, trace_reply};
+use flotilla_client::internal::trace_reply;
 use flotilla_client::{
     Client, ClientError, ConsumerRecord, FetchOptions, JobOwnership, OffsetSpec,
 };
+use flotilla_selection::{Decider, Decision, Rules};
 use flotilla_worker::{Clock, receive_questions, spawn_child};
 use tokio::sync::{mpsc, oneshot};
 
@@ -17,8 +18,6 @@ use super::entry::Block;
 use super::log::{History, read};
 use super::recorder::Recorder;
 use super::state::StateQuestion;
-use crate::decoding::{Decider, Decision, Rules};
-use crate::filtering::error_for;
 use crate::progress::{MessagePlace, Origin, Source};
 
 const QUESTIONS_MAX: usize = 16;
@@ -127,19 +126,17 @@ impl Replies {
     /// Present if the filter does not select the message, with its error if that is the reason. Filtered messages are not
     /// recorded, because there can be many.
     async fn unselected(&self, message: &MessagePosition, rules: &Rules) -> Option<Option<String>> {
-        let filter = rules.filter.clone()?;
+        rules.filter.as_ref()?;
         let record = Arc::new(self.fetch(message).await?);
         let decisions = self
             .decider
             .decide_first(rules, std::slice::from_ref(&record))
             .await;
-        let Decision::Unselected { error } = decisions.ok()?.pop()? else {
-            return None;
-        };
-        if rules.decodes(&record) {
-            return Some(error);
+        match decisions.ok()?.pop()? {
+            Decision::Unselected => Some(None),
+            Decision::Undecided(error) => Some(Some(error)),
+            _ => None,
         }
-        Some(error_for(&compute_share(&self.client), filter, record).await)
     }
 
     async fn fetch(&self, message: &MessagePosition) -> Option<ConsumerRecord> {

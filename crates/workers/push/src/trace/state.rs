@@ -2,10 +2,10 @@
 
 use flotilla_client::Timestamp;
 use flotilla_client::admin::{DeliveryState, MessagePosition, SubscriptionDescription};
+use flotilla_selection::Rules;
 use tokio::sync::oneshot;
 
 use crate::backlog::Backlog;
-use crate::decoding::Rules;
 use crate::progress::{Ledger, MessagePlace, Origin, Source};
 use crate::settings::Settings;
 

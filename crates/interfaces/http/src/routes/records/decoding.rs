@@ -11,6 +11,7 @@ use flotilla_codec::{
     Decimals, DecodeError, Decoded, Decoder, Part, PayloadError, RecordPart, SchemaKey, Schemas,
 };
 use flotilla_compute::{Share, is_abandoned};
+use flotilla_filter::ValueType;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -34,6 +35,9 @@ pub(crate) struct DecodedBody {
     /// `AVRO`, `PROTOBUF` or `JSON`.
     #[serde(skip_serializing_if = "Option::is_none")]
     schema_type: Option<&'static str>,
+    /// The full name of the Protobuf message, or of the Avro record or branch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message_type: Option<String>,
     /// Why it cannot be decoded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) error: Option<String>,
@@ -42,6 +46,8 @@ pub(crate) struct DecodedBody {
     code: Option<&'static str>,
     #[serde(skip)]
     decimals: Decimals,
+    #[serde(skip)]
+    is_wrapped: bool,
 }
 
 /// A record, with those of its parts that name a schema.
@@ -154,6 +160,14 @@ impl DecodedRecord {
         Some(body.decimals.json_for_filter(body.json.as_deref()?))
     }
 
+    pub(super) fn value_type(&self) -> Option<ValueType<'_>> {
+        let value = self.value.as_ref()?;
+        Some(ValueType {
+            name: value.message_type.as_deref()?,
+            is_wrapped: value.is_wrapped,
+        })
+    }
+
     pub(super) fn json_bytes(&self) -> usize {
         Part::ALL
             .into_iter()
@@ -169,6 +183,11 @@ impl From<Result<Decoded, DecodeError>> for DecodedBody {
             Ok(decoded) => Self {
                 json: Some(decoded.json),
                 decimals: decoded.decimals,
+                is_wrapped: decoded
+                    .message_type
+                    .as_ref()
+                    .is_some_and(|found| found.is_wrapped),
+                message_type: decoded.message_type.map(|found| found.name),
                 schema_id: Some(decoded.id.get()),
                 schema_type: Some(decoded.schema_type.as_str()),
                 ..Self::default()

@@ -14,6 +14,7 @@ use flotilla_client::WorkName;
 use flotilla_client::admin::{
     NewSubscription, RedriveOptions, SubscriptionRequest, SubscriptionStart,
 };
+use flotilla_selection::Trial;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -193,7 +194,8 @@ pub(crate) async fn create(
         .await?;
     let location = HeaderValue::try_from(format!("/v1/subscriptions/{}", created.work.name))
         .expect("invariant: a name has no characters that headers have not");
-    let body = Json(SubscriptionBody::from(&created));
+    let trial = Box::pin(Trial::run(&caller.client, &created)).await;
+    let body = Json(SubscriptionBody::from(&created).with_trial(trial.as_ref()));
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], body).into_response())
 }
 
@@ -241,6 +243,11 @@ pub(crate) async fn change(
 ) -> Result<Json<SubscriptionBody>, Problem> {
     let name = work_name(&name)?;
     let config = body.config.read()?;
+    let needs_trial = config
+        .set
+        .keys()
+        .chain(&config.reset)
+        .any(|key| Trial::is_affected_by(key));
     let admin = caller.client.admin();
     let mut changed = admin
         .alter_subscription_with_details(&name, config.set, config.reset)
@@ -249,8 +256,17 @@ pub(crate) async fn change(
     if let Ok(described) = admin.describe_subscription_with_details(&name).await {
         changed.work.state = described.work.state;
         changed.details.requests = described.details.requests;
+        changed.details.backlog = described.details.backlog;
+        changed.details.selection = described.details.selection;
     }
-    Ok(Json(SubscriptionBody::from(&changed)))
+    let trial = if needs_trial {
+        Box::pin(Trial::run(&caller.client, &changed)).await
+    } else {
+        None
+    };
+    Ok(Json(
+        SubscriptionBody::from(&changed).with_trial(trial.as_ref()),
+    ))
 }
 
 /// Delete a subscription.

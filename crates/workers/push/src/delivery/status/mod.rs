@@ -4,13 +4,14 @@ mod queue;
 
 use std::time::Duration;
 
-use flotilla_client::DeliveryOrder;
 use flotilla_client::admin::SubscriptionPhase;
+use flotilla_client::{DeliveryOrder, Timestamp};
 use tokio::time::Instant;
 
 use super::Delivery;
 use crate::endpoint::rfc_3339;
 use crate::leases::Leases;
+use crate::progress::FilterFailure;
 use crate::report::Status;
 use crate::throttle::Restriction;
 
@@ -33,6 +34,14 @@ impl Delivery {
             queue.set_problem(problem);
             detail = explanation;
         }
+        let filter_failure = self.filter_failure().cloned();
+        if let Some(failure) = &filter_failure
+            && phase == SubscriptionPhase::Delivering
+            && detail.is_empty()
+        {
+            let at = rfc_3339(Timestamp::from_millis(failure.at_ms));
+            detail = format!("the filter fails for some messages, most recently at {at}");
+        }
         let ledger = self.backlog.ledger();
         let status = Status {
             phase,
@@ -44,8 +53,16 @@ impl Delivery {
             saved_before: self.saved_before(),
             is_lag_complete: self.lag.is_complete(),
             queue,
+            filter_failure,
+            recent_schemas: self.context.decider.recent_schemas(),
         };
         self.report.publish(ledger, status);
+    }
+
+    fn filter_failure(&self) -> Option<&FilterFailure> {
+        let filter = self.settings.rules().filter.as_deref()?;
+        let failure = self.backlog.ledger().filter_failure.as_ref()?;
+        failure.is_of(filter).then_some(failure)
     }
 
     pub(super) fn restriction(&self) -> Option<Restriction> {

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use flotilla_codec::Part;
 use flotilla_compute::{Share, is_abandoned};
-use flotilla_filter::{Evaluation, Facts, Filter, KeyFormat};
+use flotilla_filter::{Evaluation, Filter, KeyFormat};
 use flotilla_json::{check_readable, quoted, without_spaces};
+use flotilla_selection::facts;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -139,33 +140,23 @@ fn judge_filter(filter: &Filter, decoded: &DecodedRecord) -> Result<Verdict, Pro
         [Ok(key), Ok(value)] => [key, value],
         [Err(error), _] | [_, Err(error)] => return Ok(Verdict::Undecided(error.to_string())),
     };
-    let facts = Facts {
-        topic: record.topic.as_str(),
-        partition: record.partition.get(),
-        offset: record.offset.get(),
-        publish_time: record.timestamp,
-        key: key.as_ref().map(String::as_bytes).or(record.key.as_deref()),
-        headers: &record.headers,
-        value: value
-            .as_ref()
-            .map(String::as_bytes)
-            .or(record.value.as_deref()),
-    };
-    let key_format = if decoded.json(Part::Key).is_some() {
-        KeyFormat::Json
-    } else {
-        KeyFormat::Text
-    };
-    let evaluation = filter
-        .explain(&facts, key_format, is_abandoned)
-        .map_err(|error| {
-            let offset = record.offset;
-            let partition = record.partition;
-            Problem::invalid(format!(
-                "filter: too expensive for offset {offset} of partition {partition}: {error}; \
+    let mut facts = facts(record);
+    if let Some(key) = &key {
+        facts.key = Some(key.as_bytes());
+        facts.key_format = KeyFormat::Json;
+    }
+    if let Some(value) = &value {
+        facts.value = Some(value.as_bytes());
+        facts.value_type = decoded.value_type();
+    }
+    let evaluation = filter.evaluate(&facts, is_abandoned).map_err(|error| {
+        let offset = record.offset;
+        let partition = record.partition;
+        Problem::invalid(format!(
+            "filter: too expensive for offset {offset} of partition {partition}: {error}; \
                  simplify it, or exclude that record"
-            ))
-        })?;
+        ))
+    })?;
     if evaluation == Evaluation::True {
         return Ok(Verdict::Match);
     }
@@ -177,9 +168,7 @@ fn judge_filter(filter: &Filter, decoded: &DecodedRecord) -> Result<Verdict, Pro
     if filter.reads_message()
         && let Some(reason) = unreadable(decoded, Part::Value)
     {
-        let can_exclude = key_format == KeyFormat::Text || !filter.reads_key();
-        let is_excluded =
-            can_exclude && filter.evaluate_without_message(&facts, is_abandoned) == Some(false);
+        let is_excluded = filter.evaluate_without_message(&facts, is_abandoned) == Some(false);
         return Ok(if is_excluded {
             Verdict::NoMatch
         } else {
@@ -188,10 +177,10 @@ fn judge_filter(filter: &Filter, decoded: &DecodedRecord) -> Result<Verdict, Pro
     }
     Ok(match evaluation {
         // A tombstone has none of the fields that are searched for.
-        Evaluation::Error(_) if record.value.is_none() && filter.reads_message() => {
+        Evaluation::Undecided(_) if record.value.is_none() && filter.reads_message() => {
             Verdict::NoMatch
         }
-        Evaluation::Error(error) => Verdict::Undecided(format!("the filter fails: {error}")),
+        Evaluation::Undecided(error) => Verdict::Undecided(format!("the filter fails: {error}")),
         Evaluation::True | Evaluation::False => Verdict::NoMatch,
     })
 }

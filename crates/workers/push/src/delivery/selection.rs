@@ -1,13 +1,16 @@
-//! Connects the decoding of messages with the other parts.
+//! Connects the filtering and the decoding of messages with the other parts.
 
 use std::sync::Arc;
 
-use flotilla_client::{ConsumerRecord, Decoding};
+use flotilla_client::{ConsumerRecord, Decoding, FilterErrorPolicy};
+use flotilla_filter::Evaluation;
+use flotilla_selection::Decision;
 
 use super::Delivery;
 use crate::backlog::Message;
-use crate::decoding::{Batch, Decision};
-use crate::progress::MessagePlace;
+use crate::decoding::Batch;
+use crate::filtering::{Check, Filtered};
+use crate::progress::{Ending, FilterFailure, MessagePlace};
 use crate::reading::READ_AHEAD_BYTES_MAX;
 
 /// A message that waits for a schema is tried again after the first of these delays, and a millisecond more for each other one
@@ -16,8 +19,45 @@ const HOLD_MS_MIN: usize = 1_000;
 const HOLD_MS_MAX: usize = 30_000;
 
 impl Delivery {
+    /// Returns whether an attempt can start now. A message that is filtered in the background is due again afterwards.
+    pub(super) fn apply_rules(&mut self, place: MessagePlace, message: &Message) -> bool {
+        let rules = self.settings.rules();
+        if rules.decodes(&message.record) {
+            return self.apply_decoding(place, message);
+        }
+        let Some(filter) = &rules.filter else {
+            return true;
+        };
+        match self
+            .filtering
+            .check(filter, place, message, &mut self.backlog)
+        {
+            Check::Evaluated(Evaluation::True) => {
+                self.throttle.recovery_mut().note_filtered(true);
+                return true;
+            }
+            Check::SelectedEarlier => return true,
+            Check::Evaluated(Evaluation::False) => self.on_unselected(place),
+            Check::Evaluated(Evaluation::Undecided(error)) => {
+                self.on_undecided(place, message, error);
+            }
+            Check::Pending => {}
+        }
+        false
+    }
+
+    pub(super) fn on_filtered(&mut self, filtered: Filtered) {
+        if self.backlog.end(filtered.operation) {
+            self.apply_decision(
+                filtered.operation.place(),
+                filtered.message,
+                filtered.decision,
+            );
+        }
+    }
+
     /// Returns whether an attempt can start now. Otherwise the message is decoded, and is due again afterwards.
-    pub(super) fn apply_decoding(&mut self, place: MessagePlace, message: &Message) -> bool {
+    fn apply_decoding(&mut self, place: MessagePlace, message: &Message) -> bool {
         if self.backlog.take_selected(place) {
             return true;
         }
@@ -31,6 +71,12 @@ impl Delivery {
         if !self.dead_letters.is_behind() {
             self.batches.start(self.settings.rules());
         }
+    }
+
+    /// Every message can become a dead letter without an attempt, so the window does not limit their number.
+    pub(super) fn has_too_many_letters(&self) -> bool {
+        self.settings.rules().on_filter_error != FilterErrorPolicy::Skip
+            && self.dead_letters.is_behind()
     }
 
     /// Whether the attempts have to make room first. JSON can be much larger than the records that were read ahead.
@@ -78,11 +124,23 @@ impl Delivery {
     fn apply_decision(&mut self, place: MessagePlace, message: Message, decision: Decision) {
         self.batches.release(place);
         match decision {
-            Decision::Selected { decoded } => {
-                self.on_selected(place, message, decoded.map(Arc::from))
+            Decision::Selected {
+                decoded,
+                has_undecoded_key,
+            } => {
+                let open = self.backlog.ledger().open(place);
+                if has_undecoded_key && open.is_some_and(|open| !open.is_attempted()) {
+                    self.report.selection.note_undecoded_key();
+                }
+                self.on_selected(place, message, decoded.map(Arc::from));
             }
-            Decision::Unselected { .. } => self.note_filtered(place, false),
-            Decision::OverBudget(error) => self.on_over_budget(place, &message, error),
+            Decision::Unselected => self.on_unselected(place),
+            Decision::Undecided(error) => self.on_undecided(place, &message, error),
+            Decision::OverBudget(error) => {
+                self.report.note_over_budget(place, error);
+                let reason = format!("{error}: simplify the filter, then redrive the message");
+                self.write_unattempted_letter(place, &message, reason);
+            }
             Decision::Undecodable(error) => {
                 self.write_unattempted_letter(place, &message, error.to_string());
             }
@@ -107,11 +165,36 @@ impl Delivery {
         decoded: Option<Arc<ConsumerRecord>>,
     ) {
         if self.settings.rules().filter.is_some() {
-            self.note_filtered(place, true);
+            self.throttle.recovery_mut().note_filtered(true);
         }
         self.backlog.replace(place, Message { decoded, ..message });
         self.backlog.note_selected(place);
         self.resume(place);
+    }
+
+    fn on_unselected(&mut self, place: MessagePlace) {
+        self.throttle.recovery_mut().note_filtered(false);
+        self.report.selection.note_filtered();
+        self.finish_as(place, Ending::Filtered);
+    }
+
+    fn on_undecided(&mut self, place: MessagePlace, message: &Message, error: String) {
+        let rules = self.settings.rules();
+        let Some(filter) = &rules.filter else {
+            // The filter was removed during the evaluation.
+            return self.resume(place);
+        };
+        let policy = rules.on_filter_error;
+        let reason = format!("the filter has failed: {error}");
+        let failure = FilterFailure::new(filter, place, error, self.context.now());
+        self.backlog.progress_mut().note_filter_failure(failure);
+        self.throttle.recovery_mut().note_filtered(false);
+        self.report.selection.note_undecided(policy);
+        if policy == FilterErrorPolicy::Skip {
+            self.finish_as(place, Ending::Undecided);
+        } else {
+            self.write_unattempted_letter(place, message, reason);
+        }
     }
 
     /// The message keeps its attempts, and its place in its group.

@@ -5,12 +5,12 @@ use flotilla_client::{
     ApiError, ConsumerRecord, Decoding, ErrorCode, Header, Offset, PartitionIndex, Timestamp,
     TopicName,
 };
-use flotilla_codec::{DecodeError, RegisteredSchema, SchemaKey, Schemas};
+use flotilla_codec::{DecodeError, RegisteredSchema, Schema, SchemaKey, Schemas};
 use flotilla_filter::Filter;
-use flotilla_formats::Schema;
 use flotilla_types::{SchemaId, SchemaType};
 
-use super::{Decision, Rules};
+use crate::key_subject::KeySubject;
+use crate::{Decision, Rules};
 
 /// `{"n":5}` with schema 1, and values that fail for one reason each.
 const FIVE: &[u8] = b"\0\0\0\0\x01\x0a";
@@ -56,7 +56,7 @@ fn header(key: &str, value: &'static [u8]) -> Header {
     }
 }
 
-fn record(key: &'static [u8], value: &'static [u8]) -> ConsumerRecord {
+pub(crate) fn record(key: &'static [u8], value: &'static [u8]) -> ConsumerRecord {
     ConsumerRecord {
         topic: TopicName::parse("orders").unwrap(),
         partition: PartitionIndex::new(0),
@@ -68,16 +68,41 @@ fn record(key: &'static [u8], value: &'static [u8]) -> ConsumerRecord {
     }
 }
 
-fn rules(decoding: Decoding, filter: Option<&str>) -> Rules {
+pub(crate) fn rules(decoding: Decoding, filter: Option<&str>) -> Rules {
     let filter = filter.map(|text| Arc::new(Filter::parse(text).unwrap()));
-    Rules { filter, decoding }
+    Rules {
+        filter,
+        decoding,
+        ..Rules::default()
+    }
 }
 
 fn fate(decoding: Decoding, filter: &str, record: &ConsumerRecord) -> &'static str {
-    match Decision::of(record, &rules(decoding, Some(filter)), &schemas()) {
-        Decision::Selected { decoded: None } => "original",
-        Decision::Selected { decoded: Some(_) } => "json",
-        Decision::Unselected { .. } => "filtered",
+    fate_with(&KeySubject::Present, decoding, filter, record)
+}
+
+fn fate_with(
+    key_subject: &KeySubject,
+    decoding: Decoding,
+    filter: &str,
+    record: &ConsumerRecord,
+) -> &'static str {
+    match Decision::of(
+        record,
+        &rules(decoding, Some(filter)),
+        &schemas(),
+        key_subject,
+    ) {
+        Decision::Selected {
+            has_undecoded_key: true,
+            ..
+        } => "undecoded key",
+        Decision::Selected { decoded: None, .. } => "original",
+        Decision::Selected {
+            decoded: Some(_), ..
+        } => "json",
+        Decision::Unselected => "filtered",
+        Decision::Undecided(_) => "undecided",
         Decision::OverBudget(_) | Decision::Undecodable(_) => "dead letter",
         Decision::Held(_) => "held",
     }
@@ -135,8 +160,10 @@ fn filter_without_decode_drops_a_framed_value_only_for_a_known_reason() {
             UNAVAILABLE,
             "original",
         ),
-        ("message.n == 5", LONG, "filtered"),
-        ("message.n == 5", b"text", "filtered"),
+        ("message.n == 5", LONG, "undecided"),
+        ("message.n == 5", b"text", "undecided"),
+        ("message_type == 'R'", FIVE, "original"),
+        ("message_type == 'R'", UNKNOWN, "dead letter"),
     ] {
         assert_eq!(
             fate(Decoding::None, filter, &record(b"k", value)),
@@ -152,7 +179,7 @@ fn key_is_decoded_only_if_it_names_a_schema() {
         (Decoding::Filter, "key.n == 5", FIVE, "original"),
         (Decoding::Filter, "key == 'text'", b"text", "original"),
         (Decoding::Filter, "key.n == 5", UNKNOWN, "dead letter"),
-        (Decoding::Body, "true", UNKNOWN, "json"),
+        (Decoding::Body, "true", UNKNOWN, "undecoded key"),
         (Decoding::Body, "true", LONG, "json"),
         (Decoding::Body, "true", CUT, "dead letter"),
         (
@@ -167,6 +194,25 @@ fn key_is_decoded_only_if_it_names_a_schema() {
             expected,
             "{filter} {key:?}"
         );
+    }
+}
+
+#[test]
+fn key_that_cannot_be_decoded_passes_unless_the_keys_have_a_subject() {
+    let timeout = ApiError::new(ErrorCode::Timeout, "no majority");
+    let unknown = KeySubject::Unknown(Box::new(timeout.into()));
+    for (key_subject, filter, key, expected) in [
+        (&KeySubject::Absent, "key.n == 5", FIVE, "json"),
+        (&KeySubject::Absent, "true", CUT, "undecoded key"),
+        (&KeySubject::Absent, "true", DENIED, "undecoded key"),
+        (&KeySubject::Absent, "key != 'x'", CUT, "undecoded key"),
+        (&KeySubject::Absent, "key.n == 5", CUT, "dead letter"),
+        (&KeySubject::Absent, "true", UNAVAILABLE, "held"),
+        (&unknown, "true", FIVE, "json"),
+        (&unknown, "true", CUT, "held"),
+    ] {
+        let fate = fate_with(key_subject, Decoding::Body, filter, &record(key, FIVE));
+        assert_eq!(fate, expected, "{key_subject:?} {filter} {key:?}");
     }
 }
 
@@ -191,9 +237,14 @@ fn json_replaces_the_headers_of_the_encoded_value() {
     record
         .headers
         .push(header("Content-Type", b"application/avro"));
-    let decision = Decision::of(&record, &rules(Decoding::Body, None), &schemas());
+    record
+        .headers
+        .push(header("Flotilla-Message-Type", b"forged"));
+    let rules = rules(Decoding::Body, None);
+    let decision = Decision::of(&record, &rules, &schemas(), &KeySubject::Absent);
     let Decision::Selected {
         decoded: Some(decoded),
+        ..
     } = decision
     else {
         panic!("{decision:?}");
@@ -204,7 +255,8 @@ fn json_replaces_the_headers_of_the_encoded_value() {
         decoded.headers,
         [
             header("region", b"eu"),
-            header("content-type", b"application/json")
+            header("content-type", b"application/json"),
+            header("flotilla-message-type", b"R"),
         ]
     );
 }

@@ -4,22 +4,13 @@
 //! is in the pool of `flotilla-compute`. A message that cannot be decoded is never acknowledged: it becomes a dead letter if it is
 //! the cause, and waits otherwise.
 
-mod decider;
-mod decision;
-#[cfg(test)]
-mod decision_test;
-mod rules;
-
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_compute::Panicked;
+use flotilla_selection::{BATCH_RECORDS_MAX, Decider, Decision, Rules};
 use flotilla_worker::Tasks;
 
-use self::decider::BATCH_RECORDS_MAX;
-pub(crate) use self::decider::Decider;
-pub(crate) use self::decision::Decision;
-pub(crate) use self::rules::Rules;
 use crate::backlog::{Message, Operation};
 use crate::progress::{Ledger, MessagePlace};
 

@@ -2,33 +2,34 @@
 
 use std::sync::Arc;
 
-use flotilla_client::{ConsumerRecord, Decoding};
+use flotilla_client::{ConsumerRecord, Decoding, FilterErrorPolicy};
 use flotilla_codec::{Part, RecordPart, SchemaKey};
 use flotilla_filter::Filter;
 
 /// The settings that decide whether a record is delivered, and in which form.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rules {
-    pub(crate) filter: Option<Arc<Filter>>,
-    pub(crate) decoding: Decoding,
+pub struct Rules {
+    pub filter: Option<Arc<Filter>>,
+    pub decoding: Decoding,
+    pub on_filter_error: FilterErrorPolicy,
 }
 
 impl Rules {
     /// False if the record is filtered and delivered as it is.
-    pub(crate) fn decodes(&self, record: &ConsumerRecord) -> bool {
+    pub fn decodes(&self, record: &ConsumerRecord) -> bool {
         Part::ALL
             .into_iter()
             .any(|part| self.decoded_part(record, part).is_some())
     }
 
-    pub(super) fn schemas(&self, record: &ConsumerRecord) -> impl Iterator<Item = SchemaKey> {
-        let parts = Part::ALL.map(|part| self.decoded_part(record, part));
-        parts.into_iter().filter_map(|part| part?.schema())
+    /// The schema that a part needs.
+    pub(crate) fn schema_of(&self, record: &ConsumerRecord, part: Part) -> Option<SchemaKey> {
+        self.decoded_part(record, part)?.schema()
     }
 
     /// The key or the value, if it is decoded. With `decode`, a value that names no schema must be JSON already. Keys are often
     /// plain, even beside values with a schema.
-    pub(super) fn decoded_part<'a>(
+    pub(crate) fn decoded_part<'a>(
         &self,
         record: &'a ConsumerRecord,
         part: Part,
@@ -43,7 +44,7 @@ impl Rules {
         (is_required || found.schema().is_some()).then_some(found)
     }
 
-    pub(super) fn filter_reads(&self, part: Part) -> bool {
+    pub(crate) fn filter_reads(&self, part: Part) -> bool {
         self.filter.as_ref().is_some_and(|filter| match part {
             Part::Key => filter.reads_key(),
             Part::Value => filter.reads_message(),
@@ -54,6 +55,7 @@ impl Rules {
 impl PartialEq for Rules {
     fn eq(&self, other: &Self) -> bool {
         self.decoding == other.decoding
+            && self.on_filter_error == other.on_filter_error
             && self.filter.as_deref().map(Filter::text) == other.filter.as_deref().map(Filter::text)
     }
 }

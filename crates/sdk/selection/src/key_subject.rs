@@ -1,0 +1,55 @@
+//! Whether the keys of a topic have a subject. Without one, a key that begins like an encoded one can be a plain number.
+
+use std::time::Duration;
+
+use flotilla_client::internal::subjects::has_versions;
+use flotilla_client::{Admin, ApiError, ClientError, ErrorCode, TopicName};
+use flotilla_types::SubjectName;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+
+const CACHE_TIME: Duration = Duration::from_secs(5);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Debug)]
+pub(crate) enum KeySubject {
+    Present,
+    Absent,
+    Unknown(Box<ClientError>),
+}
+
+pub(crate) struct KeySubjectLookup {
+    admin: Admin,
+    subject: SubjectName,
+    cached: Mutex<Option<(Instant, KeySubject)>>,
+}
+
+impl KeySubjectLookup {
+    pub(crate) fn new(admin: Admin, topic: &TopicName) -> Self {
+        Self {
+            admin,
+            subject: SubjectName::of_keys(topic),
+            cached: Mutex::new(None),
+        }
+    }
+
+    pub(crate) async fn get(&self) -> KeySubject {
+        let cached = self.cached.lock().clone();
+        if let Some((at, found)) = cached
+            && at.elapsed() < CACHE_TIME
+        {
+            return found;
+        }
+        let found = match timeout(LOOKUP_TIMEOUT, has_versions(&self.admin, &self.subject)).await {
+            Ok(Ok(true)) => KeySubject::Present,
+            Ok(Ok(false)) => KeySubject::Absent,
+            Ok(Err(error)) => return KeySubject::Unknown(Box::new(error)),
+            Err(_) => {
+                let error = ApiError::new(ErrorCode::Timeout, "the registry does not respond");
+                return KeySubject::Unknown(Box::new(error.into()));
+            }
+        };
+        *self.cached.lock() = Some((Instant::now(), found.clone()));
+        found
+    }
+}

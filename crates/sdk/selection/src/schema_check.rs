@@ -1,0 +1,197 @@
+//! Reads the live schemas of a topic, and compares a filter with them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_client::internal::compute_share;
+use flotilla_client::internal::subjects::{
+    DescribeSubjectRequest, GetRegisteredSchemaRequest, Subject, call, list,
+};
+use flotilla_client::{ApiError, Client, ClientError, Decoding, ErrorCode, TopicName};
+use flotilla_codec::{DecodeError, Decoder, Part, SchemaKey};
+use flotilla_filter::{FieldUse, Filter};
+use flotilla_types::SchemaId;
+use tokio::time::timeout;
+
+use crate::limits::{FILTER_CHECK_SUBJECTS_MAX, FILTER_CHECK_VERSIONS_MAX, FILTER_TRIAL_MS_MAX};
+use crate::mismatch::{self, History, Mismatch};
+
+/// How a filter fits the schemas of its topic.
+#[derive(Clone, Debug, Default)]
+pub struct SchemaCheck {
+    /// Number of versions with which it was compared.
+    pub version_count: usize,
+    pub mismatches: Vec<Mismatch>,
+    /// Why further versions were left out.
+    pub omissions: Vec<String>,
+}
+
+/// Reads schemas with the rights of its client, and caches them.
+pub struct SchemaChecker {
+    client: Client,
+    decoder: Decoder,
+}
+
+impl SchemaChecker {
+    pub fn new(client: &Client) -> Self {
+        Self {
+            client: client.clone(),
+            decoder: Decoder::new(client.clone()),
+        }
+    }
+
+    /// `used` are schemas of the topic's values. They lead to subjects that are named only after a record.
+    pub async fn check(
+        &self,
+        topic: &TopicName,
+        filter: &Arc<Filter>,
+        decoding: Decoding,
+        used: &[SchemaId],
+    ) -> Result<SchemaCheck, ClientError> {
+        let client = &self.client;
+        let reads_key = filter.reads_key() && decoding != Decoding::None;
+        let mut check = SchemaCheck::default();
+        if !filter.reads_message() && !reads_key {
+            return Ok(check);
+        }
+        let comparing = async {
+            let named = list(client, &format!("{topic}-")).await?.subjects;
+            let of_part = |part| {
+                let subjects = named.iter();
+                let subjects =
+                    subjects.filter(|subject| part_of(&subject.name, topic) == Some(part));
+                Vec::from_iter(subjects.cloned())
+            };
+            if filter.reads_message() {
+                let mut subjects = of_part(Part::Value);
+                subjects.extend(record_subjects(client, used, &subjects).await?);
+                check.compare(self, filter, Part::Value, subjects).await?;
+            }
+            if reads_key {
+                let subjects = of_part(Part::Key);
+                check.compare(self, filter, Part::Key, subjects).await?;
+            }
+            Ok(())
+        };
+        match timeout(Duration::from_millis(FILTER_TRIAL_MS_MAX), comparing).await {
+            Ok(compared) => compared.map(|()| check),
+            Err(_) => {
+                let message = format!("the schemas of topic {topic} were not read in time");
+                Err(ApiError::new(ErrorCode::Timeout, message).into())
+            }
+        }
+    }
+}
+
+impl SchemaCheck {
+    async fn compare(
+        &mut self,
+        checker: &SchemaChecker,
+        filter: &Arc<Filter>,
+        part: Part,
+        subjects: Vec<Subject>,
+    ) -> Result<(), ClientError> {
+        if let Some(first) = subjects.get(FILTER_CHECK_SUBJECTS_MAX) {
+            let omission = format!("the topic has too many subjects, from {} on", first.name);
+            self.omissions.push(omission);
+        }
+        let mut histories = Vec::new();
+        for subject in subjects.into_iter().take(FILTER_CHECK_SUBJECTS_MAX) {
+            histories.push(self.load(&checker.decoder, subject).await?);
+        }
+        let is_complete = self.omissions.is_empty();
+        let filter = Arc::clone(filter);
+        let find = move || {
+            let uses = filter.field_uses().iter();
+            let uses: Vec<_> = uses.filter(|used| is_in(used, part)).collect();
+            mismatch::find(&uses, &histories)
+        };
+        let found = flotilla_compute::run(&compute_share(&checker.client), find).await;
+        let mut found =
+            found.map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
+        // A version that was left out can have what the others lack.
+        found.retain(|mismatch| is_complete || matches!(mismatch, Mismatch::Changed { .. }));
+        self.mismatches.extend(found);
+        Ok(())
+    }
+
+    async fn load(&mut self, decoder: &Decoder, subject: Subject) -> Result<History, ClientError> {
+        let live = subject.versions.iter().filter(|version| !version.deleted);
+        let latest = live.rev().take(FILTER_CHECK_VERSIONS_MAX);
+        let ids: BTreeMap<_, _> = latest
+            .map(|version| (version.version, version.id))
+            .collect();
+        let mut versions = Vec::new();
+        for (number, id) in ids {
+            match decoder.schema(SchemaKey::Id(SchemaId::new(id))).await {
+                Ok(schema) => versions.push((number, schema)),
+                Err(DecodeError::Unavailable { error, .. }) => return Err(*error),
+                Err(error) => self.omissions.push(error.to_string()),
+            }
+        }
+        self.version_count += versions.len();
+        Ok(History {
+            subject: subject.name,
+            versions,
+        })
+    }
+}
+
+/// The part of the topic's records that a subject is for. The name of a record has no hyphen, so `orders-eu-value` is not of `orders`.
+fn part_of(subject: &str, topic: &TopicName) -> Option<Part> {
+    match subject.strip_prefix(topic.as_str())?.strip_prefix('-')? {
+        "key" => Some(Part::Key),
+        rest if rest.contains('-') => None,
+        _ => Some(Part::Value),
+    }
+}
+
+/// The subjects with the name of a record that have one of these schemas, unless one of `known` has it.
+async fn record_subjects(
+    client: &Client,
+    used: &[SchemaId],
+    known: &[Subject],
+) -> Result<Vec<Subject>, ClientError> {
+    let versions = known.iter().flat_map(|subject| &subject.versions);
+    let known: BTreeSet<_> = versions.map(|version| version.id).collect();
+    let mut names = BTreeSet::new();
+    for id in used.iter().filter(|id| !known.contains(&id.get())) {
+        let request = GetRegisteredSchemaRequest {
+            id: id.get(),
+            include_versions: true,
+            ..Default::default()
+        };
+        let versions = match call(client, request).await {
+            Ok(response) => response.versions,
+            Err(error) if is_out_of_sight(&error) => continue,
+            Err(error) => return Err(error),
+        };
+        let subjects = versions.into_iter().map(|version| version.subject);
+        names.extend(subjects.filter(|name| !name.contains('-')));
+    }
+    let mut subjects = Vec::new();
+    for name in names {
+        let subject = Some(name);
+        subjects.extend(
+            call(client, DescribeSubjectRequest { subject })
+                .await?
+                .subject,
+        );
+    }
+    Ok(subjects)
+}
+
+fn is_out_of_sight(error: &ClientError) -> bool {
+    matches!(
+        error.code(),
+        ErrorCode::PermissionDenied | ErrorCode::UnknownSchema
+    )
+}
+
+fn is_in(used: &FieldUse, part: Part) -> bool {
+    match part {
+        Part::Key => used.field.is_in_key(),
+        Part::Value => used.field.is_in_message() || used.field.is_message_type(),
+    }
+}
