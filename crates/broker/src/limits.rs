@@ -128,6 +128,8 @@ pub(crate) const SUBJECT_SCHEMA_BYTES_MAX: usize = 1 << 20;
 pub(crate) const SUBJECT_REFERENCES_MAX: usize = 100;
 /// Maximum length of the name of a reference, in bytes.
 pub(crate) const SUBJECT_REFERENCE_NAME_BYTES_MAX: usize = 1_024;
+/// Maximum size of the metadata of a schema or of a setting, in bytes. Each entry counts 64 bytes more than its text.
+pub(crate) const SUBJECT_METADATA_BYTES_MAX: usize = 64 << 10;
 /// Maximum length of a chain of references.
 pub(crate) const SUBJECT_REFERENCE_DEPTH_MAX: usize = 16;
 /// Maximum number of schemas that one schema refers to, directly or not.

@@ -234,6 +234,7 @@ async fn migrations_keep_the_key_id_or_stop_the_connector() {
             schema_type: "AVRO".to_owned(),
             text: text.to_owned(),
             references: Vec::new(),
+            metadata: None,
         }),
         ..RegisterSubjectVersionRequest::default()
     };

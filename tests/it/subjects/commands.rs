@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use flotilla_harness::cluster::{Cluster, ClusterOptions, CommandOutcome, flotilla};
 use flotilla_harness::endpoint::{Handler, Reaction, Reply, Request, serve};
+use flotilla_harness::http::get;
 use flotilla_harness::phase::phase;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -19,13 +20,13 @@ const OTHER_ORDER: &str =
     r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}"#;
 
 /// Runs commands against a cluster of its own, with a directory for files.
-struct Shell {
-    cluster: Cluster,
+pub(super) struct Shell {
+    pub(super) cluster: Cluster,
     directory: TempDir,
 }
 
 impl Shell {
-    async fn start() -> Self {
+    pub(super) async fn start() -> Self {
         let options = ClusterOptions {
             node_count: 1,
             settings: vec![("listen.registry", String::new())],
@@ -36,14 +37,18 @@ impl Shell {
         }
     }
 
-    fn file(&self, name: &str, content: impl AsRef<[u8]>) -> String {
+    pub(super) fn file(&self, name: &str, content: impl AsRef<[u8]>) -> String {
         let path = self.directory.path().join(name);
         std::fs::write(&path, content).unwrap();
         path.display().to_string()
     }
 
+    pub(super) fn path(&self, name: &str) -> String {
+        self.directory.path().join(name).display().to_string()
+    }
+
     /// Spaces separate the arguments. The command must end with this exit code.
-    async fn feed(&self, line: &str, input: &str, code: i32) -> CommandOutcome {
+    pub(super) async fn feed(&self, line: &str, input: &str, code: i32) -> CommandOutcome {
         let bootstrap = self.cluster.bootstrap_argument();
         let arguments: Vec<_> = line.split(' ').chain([&*bootstrap]).collect();
         let outcome = flotilla(&arguments, input).await;
@@ -51,16 +56,16 @@ impl Shell {
         outcome
     }
 
-    async fn ends(&self, line: &str, code: i32) -> CommandOutcome {
+    pub(super) async fn ends(&self, line: &str, code: i32) -> CommandOutcome {
         self.feed(line, "", code).await
     }
 
-    async fn json(&self, line: &str, code: i32) -> Value {
+    pub(super) async fn json(&self, line: &str, code: i32) -> Value {
         serde_json::from_str(&self.ends(&format!("{line} -o json"), code).await.stdout).unwrap()
     }
 
     /// `arguments` begin with the subject.
-    async fn register(&self, arguments: &str, avro: &str) {
+    pub(super) async fn register(&self, arguments: &str, avro: &str) {
         self.feed(
             &format!("subject register {arguments} --type avro -f -"),
             avro,
@@ -79,7 +84,7 @@ impl Shell {
     }
 }
 
-fn assert_has(text: &str, part: &str) {
+pub(super) fn assert_has(text: &str, part: &str) {
     assert!(text.contains(part), "{part:?} is not in {text}");
 }
 
@@ -189,6 +194,79 @@ async fn encoded_records_are_decoded_and_others_are_shown_with_the_reason() {
     let mut copy = shell.json("consume orders --from 4 --count 1", 0).await;
     copy["offset"] = json!(0);
     assert_eq!(copy, original);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn topics_file_declares_subjects() {
+    const SUBJECTS: &str = "topics: [{name: orders, value_validation: full}]
+subjects:
+  - {name: orders-value, schema_file: order.avsc, references: [Money=shop/money], compatibility: full}
+  - {name: shop/money, schema_file: money.avsc}";
+    let shell = Shell::start().await;
+    let money = shell.file("money.avsc", MONEY);
+    shell.file("order.avsc", ORDER);
+    let file = shell.file("topics.yaml", SUBJECTS);
+    let (apply, diff) = (
+        format!("apply -f {file} --prune"),
+        format!("diff -f {file} --exit-code"),
+    );
+    assert_eq!(shell.json(&apply, 0).await["created"], 3);
+    assert_eq!(shell.json(&diff, 0).await["unchanged"], 3);
+    shell
+        .feed("produce orders --encode", r#"{"total":{"cents":1}}"#, 0)
+        .await;
+
+    phase("a compatible change is a new version, and another one changes nothing");
+    shell.file("order.avsc", NOTED_ORDER);
+    assert_has(
+        &shell.ends(&diff, 9).await.stdout,
+        "schema: version 1 -> version 2",
+    );
+    shell.ends(&apply, 0).await;
+    shell.file("order.avsc", OTHER_ORDER);
+    shell.file(
+        "topics.yaml",
+        SUBJECTS.replace("topics: [", "topics: [{name: other}, "),
+    );
+    assert_has(&shell.ends(&apply, 5).await.stderr, "incompatible");
+    shell.ends("topic describe other", 4).await;
+
+    phase("a file without subjects leaves them");
+    shell.file(
+        "topics.yaml",
+        "topics: [{name: orders, value_validation: full}]",
+    );
+    shell.ends(&apply, 0).await;
+    shell.ends("subject show orders-value --version 2", 0).await;
+
+    phase("doctor finds a deleted subject");
+    shell.ends("subject delete orders-value --yes", 0).await;
+    let doctor = flotilla(
+        &["doctor", "-o", "json", &shell.cluster.bootstrap_argument()],
+        "",
+    )
+    .await;
+    assert_has(&doctor.stdout, "validation-subject-deleted");
+
+    phase("mistakes name the right way");
+    for (topic, advice) in [
+        ("schema_file: money.avsc", "flotilla subject register"),
+        (
+            "confluent.value.schema.validation: true",
+            "value_validation=id",
+        ),
+    ] {
+        shell.file(
+            "topics.yaml",
+            format!("topics: [{{name: orders, {topic}}}]"),
+        );
+        assert_has(
+            &flotilla(&["validate", "-f", &file], "").await.stderr,
+            advice,
+        );
+    }
+    let refused = flotilla(&["schema", "create", "orders", "-f", &money], "").await;
+    assert_has(&refused.stderr, "flotilla subject register orders-value");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -302,7 +380,7 @@ impl Handler for ForeignRegistry {
             ["config"] => json!({ "compatibilityLevel": "BACKWARD" }),
             ["subjects", _, "versions"] => json!([4]),
             ["subjects", "plain", "versions", "4"] => {
-                json!({ "id": 1, "schema": MONEY, "ruleSet": null })
+                json!({ "id": 1, "schema": MONEY, "ruleSet": null, "metadata": { "properties": { "owner": "shop" } } })
             }
             ["subjects", "encrypted", "versions", "4"] => {
                 json!({ "id": 2, "schema": OTHER_ORDER, "ruleSet": { "domainRules": [{ "type": "ENCRYPT" }] } })
@@ -340,6 +418,10 @@ async fn import_names_what_is_unsupported_and_refuses_ids_with_another_meaning()
         1
     );
     empty.ends("subject show encrypted", 4).await;
+    empty.ends(&import, 6).await;
+    let registry = empty.cluster.nodes()[0].registry_address();
+    let found = get(&registry, "/subjects/plain/metadata?key=owner&value=shop").await;
+    assert_eq!(found.unwrap().json()["version"], 4);
 
     used.register("own", r#""int""#).await;
     assert_has(

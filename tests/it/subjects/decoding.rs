@@ -30,6 +30,7 @@ async fn register(client: &Client, subject: &str, schema_type: &str, text: &str)
             schema_type: schema_type.to_owned(),
             text: text.to_owned(),
             references: Vec::new(),
+            metadata: None,
         }),
         ..RegisterSubjectVersionRequest::default()
     };

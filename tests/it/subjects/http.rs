@@ -23,6 +23,7 @@ async fn register(client: &Client, subject: &str, avro: &str) {
             schema_type: "AVRO".to_owned(),
             text: avro.to_owned(),
             references: Vec::new(),
+            metadata: None,
         }),
         ..Default::default()
     };

@@ -4,6 +4,7 @@ mod capture;
 mod commands;
 mod decoding;
 mod http;
+mod record_names;
 mod registry;
 mod rest;
 mod validation;

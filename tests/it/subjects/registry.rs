@@ -30,17 +30,18 @@ fn avro(text: &str) -> SchemaSource {
         schema_type: "AVRO".to_owned(),
         text: text.to_owned(),
         references: Vec::new(),
+        metadata: None,
     }
 }
 
-fn fixed(type_name: &str, size: usize) -> SchemaSource {
+pub(super) fn fixed(type_name: &str, size: usize) -> SchemaSource {
     avro(&format!(
         r#"{{"type":"fixed","name":"{type_name}","size":{size}}}"#
     ))
 }
 
 /// An order whose amount has the type `Money` of the subject `types/money`.
-fn order_with_money() -> SchemaSource {
+pub(super) fn order_with_money() -> SchemaSource {
     let money = SchemaReference {
         name: "Money".to_owned(),
         subject: "types/money".to_owned(),

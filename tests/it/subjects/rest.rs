@@ -401,12 +401,84 @@ async fn only_one_registration_gets_the_version_that_many_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn metadata_is_part_of_a_schema_and_is_inherited() {
+    const REGISTER: &str = "POST /subjects/orders/versions";
+    let cluster = Cluster::start_with(options(1)).await;
+    let registry = Registry::of(&cluster, 0);
+    let properties = |properties: Value| json!({ "properties": properties });
+    let metadata = json!({ "tags": { "Order.id": ["PII"] }, "properties": { "major": "1" } });
+    let plain = registry.accept(REGISTER, &avro(&["id"])).await;
+    let first = registry
+        .accept(REGISTER, &json!({ "metadata": metadata }))
+        .await;
+    assert_eq!(
+        (&first["id"], &first["schema"]),
+        (&json!(2), &plain["schema"])
+    );
+    let by_id = registry.get("/schemas/ids/2?subject=orders").await;
+    assert_eq!(
+        [&by_id["metadata"], &by_id["subject"], &by_id["version"]],
+        [&metadata, &json!("orders"), &json!(2)]
+    );
+    assert_eq!(registry.accept(REGISTER, &avro(&["id"])).await, plain);
+    let tagged = with(avro(&["id"]), "metadata", metadata.clone());
+    assert_eq!(
+        registry.accept("POST /subjects/orders", &tagged).await,
+        first
+    );
+
+    phase("a serializer sends no metadata");
+    let next = avro(&["id", "optional"]);
+    let third = registry.accept(REGISTER, &next).await;
+    assert_eq!(third["metadata"], metadata);
+    assert_eq!(registry.accept(REGISTER, &next).await, third);
+    assert_eq!(registry.accept("POST /subjects/orders", &next).await, third);
+
+    phase("the settings add to it");
+    let config = json!({
+        "defaultMetadata": properties(json!({ "owner": "shop", "major": "0" })),
+        "overrideMetadata": properties(json!({ "confluent:version": "0" })),
+    });
+    assert_eq!(registry.accept("PUT /config/orders", &config).await, config);
+    assert_eq!(
+        registry.get("/config/orders").await["defaultMetadata"],
+        config["defaultMetadata"]
+    );
+    let major = with(next, "metadata", properties(json!({ "major": 2 })));
+    let fourth = registry.accept(REGISTER, &major).await;
+    let merged = json!({ "confluent:version": "4", "major": "2", "owner": "shop" });
+    assert_eq!(fourth["metadata"], properties(merged));
+    assert_eq!(registry.accept(REGISTER, &major).await, fourth);
+    registry
+        .expect(&[
+            ("GET /subjects/orders/metadata?key=major&value=1", third),
+            (
+                "GET /subjects/orders/metadata?key=major&value=2&key=owner&value=shop",
+                fourth,
+            ),
+            (
+                "GET /subjects/orders/metadata?key=major&value=3",
+                json!(40403),
+            ),
+            (
+                "GET /subjects/other/metadata?key=major&value=1",
+                json!(40401),
+            ),
+        ])
+        .await;
+
+    let id = registry.get("/v1/metadata/id").await;
+    assert!(id["scope"]["clusters"]["kafka-cluster"].is_string(), "{id}");
+    assert!(registry.get("/v1/metadata/version").await["version"].is_string());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn missing_features_and_bad_requests_are_refused_by_name() {
     const REGISTER: &str = "POST /subjects/orders/versions";
     let cluster = Cluster::start_with(options(1)).await;
     let registry = Registry::of(&cluster, 0);
     let rules = json!({ "domainRules": [{ "name": "encrypt" }] });
-    let metadata = json!({ "properties": { "owner": "shop" } });
+    let metadata = json!({ "properties": { "owner": "x".repeat(70_000) } });
     let config = |name, value| with(json!({ "compatibility": "NONE" }), name, value);
     for (line, body, number, words) in [
         (
@@ -418,7 +490,7 @@ async fn missing_features_and_bad_requests_are_refused_by_name() {
         (
             REGISTER,
             with(avro(&[]), "metadata", metadata),
-            42205,
+            42201,
             "metadata",
         ),
         (

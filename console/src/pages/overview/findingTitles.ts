@@ -4,6 +4,7 @@ const TITLES: Record<string, string> = {
   'node-down': 'Node down',
   leaderless: 'Partitions without a leader',
   'under-replicated': 'Partitions lack a replica',
+  'validation-subject-deleted': 'Subject of a topic deleted',
   'internal-under-replicated': 'Internal data lacks a replica',
   'not-examined': 'Checks incomplete',
   'node-not-examined': 'Node not checked',

@@ -27,6 +27,7 @@ mod subscription_values;
 mod topic_config;
 mod topic_profile;
 pub mod topic_spelling;
+mod topic_subjects;
 pub mod units;
 
 pub use decoding::Decoding;
@@ -47,3 +48,4 @@ pub use subscription_secret::SubscriptionSecret;
 pub use subscription_settings::{SubscriptionSettings, SubscriptionSettingsError};
 pub use topic_config::{CleanupPolicy, TopicConfig, TopicConfigError, Visibility};
 pub use topic_profile::{TopicProfile, TopicProfileError};
+pub use topic_subjects::{SubjectSelection, TopicSubjects, advice_for_confluent_setting};

@@ -11,9 +11,9 @@ const VALUE: &str = "value_validation";
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SchemaValidation {
-    /// `key_validation`, with the subject `TOPIC-key`.
+    /// `key_validation`, with the subjects of `key_subjects`.
     pub key: ValidationLevel,
-    /// `value_validation`, with the subject `TOPIC-value`.
+    /// `value_validation`, with the subjects of `value_subjects`.
     pub value: ValidationLevel,
 }
 

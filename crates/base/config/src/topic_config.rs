@@ -137,7 +137,10 @@ impl Visibility {
 /// Why a topic configuration is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TopicConfigError {
-    #[error("{key:?} is not a topic configuration key: use one of {}, local_retention_bytes, local_retention_ms, key_validation, value_validation", TopicConfig::KEYS.join(", "))]
+    #[error(
+        "{key:?} is not a topic configuration key: {}",
+        advice_for_unknown(key)
+    )]
     UnknownKey { key: String },
     #[error("invalid value {value:?} for {key}: expected {expected}")]
     Value {
@@ -149,6 +152,16 @@ pub enum TopicConfigError {
         "min_compaction_lag_ms is {min} and max_compaction_lag_ms is {max}: the first must not be greater"
     )]
     Lags { min: u64, max: u64 },
+}
+
+fn advice_for_unknown(key: &str) -> String {
+    if let Some(advice) = crate::advice_for_confluent_setting(key) {
+        return advice.to_owned();
+    }
+    let keys = TopicConfig::KEYS
+        .into_iter()
+        .chain(crate::optional_settings::keys());
+    format!("use one of {}", Vec::from_iter(keys).join(", "))
 }
 
 const CLEANUP_POLICY: &str = "cleanup_policy";

@@ -62,6 +62,36 @@ impl SubjectName {
         TopicName::parse(topic).ok()
     }
 
+    /// The topic `T` of a subject `T-RECORD`, as Confluent's `TopicRecordNameStrategy` names it. The name of the record must begin with
+    /// a capital letter after its namespace, so that names such as `payments-api` or `shop-common.proto` belong to no topic.
+    pub fn topic_of_record(&self) -> Option<TopicName> {
+        let (topic, record) = self.0.rsplit_once('-')?;
+        // The title of a JSON Schema can have spaces.
+        let is_name = record
+            .chars()
+            .all(|one| one.is_alphanumeric() || "_.$ ".contains(one));
+        let short_name = record.rsplit('.').next()?;
+        if !is_name || !short_name.starts_with(char::is_uppercase) {
+            return None;
+        }
+        TopicName::parse(topic).ok()
+    }
+
+    /// The topic whose access rules apply to this subject.
+    pub fn owning_topic(&self) -> Option<TopicName> {
+        self.topic().or_else(|| self.topic_of_record())
+    }
+
+    /// The name after the topic `old` has become `new`. Subjects of other topics, and names that would be too long, stay.
+    #[must_use]
+    pub fn after_renaming(&self, old: &TopicName, new: &TopicName) -> Self {
+        if self.owning_topic().as_ref() != Some(old) {
+            return self.clone();
+        }
+        let suffix = &self.0[old.as_str().len()..];
+        Self::parse(&format!("{new}{suffix}")).unwrap_or_else(|_| self.clone())
+    }
+
     pub fn of_keys(topic: &TopicName) -> Self {
         Self(format!("{topic}-key").into())
     }
@@ -239,6 +269,22 @@ mod tests {
         assert_eq!(topic(":.:orders-key").unwrap().as_str(), "orders");
         assert_eq!(topic("shop/order.proto"), None);
         assert_eq!(topic("a b-value"), None);
+    }
+
+    #[test]
+    fn subject_belongs_to_a_topic_if_it_ends_with_the_name_of_a_record() {
+        for (name, expected) in [
+            ("orders-shop.Paid", Some("orders")),
+            ("orders-eu-Order Placed", Some("orders-eu")),
+            ("orders-Paid-value", Some("orders-Paid")),
+            ("shop.Paid", None),
+            ("payments-api", None),
+            ("shop-Common.proto", None),
+            ("shop-types/v1.Money", None),
+        ] {
+            let topic = SubjectName::parse(name).unwrap().owning_topic();
+            assert_eq!(topic.as_ref().map(TopicName::as_str), expected, "{name}");
+        }
     }
 
     #[test]

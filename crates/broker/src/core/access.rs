@@ -3,11 +3,11 @@
 //! Rules are replicated with the metadata. They are checked on the node that receives a call, and again on the
 //! node that processes it. If `auth.enabled` is off, everything is allowed.
 
-use flotilla_config::TopicConfig;
+use flotilla_config::{TopicConfig, TopicSubjects};
 use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
 use flotilla_protocol::{ApiError, ErrorReason, group_names};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{MetadataCommand, MetadataState, Work};
+use flotilla_state::metadata::{MetadataCommand, MetadataState, ReplicaCommand, Work};
 use flotilla_types::{
     ErrorCode, KeyName, Principal, PrincipalKind, RaftGroupId, SubjectName, TopicName,
 };
@@ -122,17 +122,44 @@ impl Node {
                 .is_some()
     }
 
-    /// The topic from whose rules the caller has this right to one of its subjects.
+    /// The topic from whose rules the caller has this right to a subject. A topic that only lists the subject lets it be read.
     pub(crate) fn allowed_topic_of_subject(
         &self,
         caller: &Principal,
         action: AccessAction,
         resource: Resource<'_>,
     ) -> Option<TopicName> {
-        let is_possible = resource.kind().takes(action);
-        topic_of_subject(resource).filter(|topic| {
-            is_possible && self.may(caller, action, Resource::Topic(topic.as_str()))
-        })
+        let subject = subject_of(resource).filter(|_| resource.kind().takes(action))?;
+        let is_allowed =
+            |topic: &TopicName| self.may(caller, action, Resource::Topic(topic.as_str()));
+        let owning = subject.owning_topic().filter(is_allowed);
+        if owning.is_some() || action != AccessAction::Describe {
+            return owning;
+        }
+        let state = self.state();
+        let mut listing = state
+            .topics_listing(&subject)
+            .map(|topic| topic.name.clone());
+        listing.find(is_allowed)
+    }
+
+    /// Checks what the settings in a command need besides the right to create or alter their topic. The caller must be allowed to
+    /// read the subjects that they list, because the right to the topic will include that.
+    pub(crate) fn allow_topic_settings(
+        &self,
+        origin: &Origin,
+        command: &MetadataCommand,
+    ) -> Result<(), ApiError> {
+        if let MetadataCommand::CreateTopic { config: set, .. }
+        | MetadataCommand::Replicas(ReplicaCommand::CreateTopic { config: set, .. })
+        | MetadataCommand::AlterTopic { set, .. } = command
+        {
+            for name in TopicSubjects::default().changed(set, &[])?.names() {
+                let escaped = group_names::escape(name.as_str());
+                self.allow(origin, AccessAction::Describe, Resource::Subject(&escaped))?;
+            }
+        }
+        self.allow_retention_change(origin, command)
     }
 
     /// Earlier releases have named a connector `job:NAME`, and rules with that name still show it.
@@ -179,7 +206,7 @@ impl Node {
     }
 
     /// Fails if the command lets retention or compaction delete more records, and a rule denies their deletion to the caller.
-    pub(crate) fn allow_retention_change(
+    fn allow_retention_change(
         &self,
         origin: &Origin,
         command: &MetadataCommand,
@@ -282,7 +309,7 @@ impl Node {
                 "only an administrator can do that".to_owned()
             }
             None if resource.is_internal() => internal_access::NOT_NAMED.to_owned(),
-            None if let Some(topic) = topic_of_subject(resource) => {
+            None if let Some(topic) = subject_of(resource).and_then(|name| name.owning_topic()) => {
                 format!("no access rule allows it, or to {action} topic:{topic}")
             }
             None => "no access rule allows it".to_owned(),
@@ -315,13 +342,11 @@ fn deletes_more(old: &TopicConfig, new: &TopicConfig) -> bool {
         || (new.cleanup_policy.compacts() && compacts_sooner)
 }
 
-fn topic_of_subject(resource: Resource<'_>) -> Option<TopicName> {
+fn subject_of(resource: Resource<'_>) -> Option<SubjectName> {
     let Resource::Subject(escaped) = resource else {
         return None;
     };
-    SubjectName::parse(&group_names::unescape(escaped))
-        .ok()?
-        .topic()
+    SubjectName::parse(&group_names::unescape(escaped)).ok()
 }
 
 /// Compares without scopes and claims.

@@ -22,6 +22,7 @@ mod quotas;
 mod replicas;
 mod request_outcomes;
 mod scheduled;
+mod schema_metadata;
 mod services;
 mod subjects;
 mod subscriptions;
@@ -42,6 +43,7 @@ pub use request_outcomes::RequestOutcomeBody;
 pub use scheduled::{
     FailedScheduledListBody, RedrivenScheduledBody, ScheduledBody, ScheduledListBody,
 };
+pub use schema_metadata::SchemaMetadataBody;
 pub use services::{GraphBody, ServiceBody};
 pub use subjects::{RegistrySchemaBody, RegistrySubjectBody, SubjectLine, SubjectSettingsBody};
 pub use subscriptions::{SubscriptionBody, SubscriptionLagBody, TestBody, subscription_phase};

@@ -10,6 +10,7 @@ use crate::decoding::{self, UndecodedKeys};
 use crate::findings::{Finding, Findings, Severity};
 use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
+use crate::validation::{self, DeletedSubject};
 use crate::{
     access_rules, conditions, nodes, placement, recoveries, takeover, topics, transactions,
     visibility, work,
@@ -26,6 +27,7 @@ pub struct Examination {
     transactions: Result<Vec<TransactionSummary>, ClientError>,
     undecoded_keys: Result<UndecodedKeys, ClientError>,
     second_queues: Result<SecondQueues, ClientError>,
+    deleted_subjects: Result<Vec<DeletedSubject>, ClientError>,
     /// `None` if the caller may not describe the cluster.
     archive: Option<Result<ArchiveDescription, ClientError>>,
     /// The kinds of things of which the caller may not describe all.
@@ -69,6 +71,7 @@ impl Examination {
         };
         let survey = survey?;
         Ok(Self {
+            deleted_subjects: Box::pin(validation::find(admin)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             survey,
@@ -96,6 +99,7 @@ impl Examination {
         );
         let survey = survey?;
         Ok(Self {
+            deleted_subjects: Box::pin(validation::find(admin)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             survey,
@@ -128,6 +132,10 @@ impl Examination {
             crate::quota::examine(&mut findings, usage);
         }
         topics::examine(&mut findings, survey);
+        validation::examine(
+            &mut findings,
+            self.deleted_subjects.as_deref().unwrap_or_default(),
+        );
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
@@ -170,6 +178,7 @@ impl Examination {
             ("filters", self.undecoded_keys.as_ref().err()),
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),
+            ("subjects", self.deleted_subjects.as_ref().err()),
             ("recoveries", recoveries.err()),
             (
                 "quotas",

@@ -21,6 +21,7 @@ mod takeover;
 mod topics;
 mod transactions;
 mod unmatched_rules;
+mod validation;
 mod visibility;
 mod work;
 

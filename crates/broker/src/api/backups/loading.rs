@@ -13,7 +13,7 @@ use flotilla_state::partition::{ArchiveCommand, PartitionState};
 use flotilla_types::{ErrorCode, NameError, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::BackupService;
-use super::restore::{read_part, require_restore};
+use super::restore::{add_schemas, read_part, require_restore};
 use crate::core::call::{CoordinatorCall, LeaderCall, LocalCall, call_leader};
 use crate::core::coordinators::Coordinated;
 use crate::core::errors;
@@ -28,7 +28,7 @@ pub(crate) struct ByPosition(String);
 /// Every node on the way to the leader makes these checks.
 impl LocalCall for v1::LoadPartitionRequest {
     async fn handle(
-        self,
+        mut self,
         service: &BackupService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
@@ -50,6 +50,14 @@ impl LocalCall for v1::LoadPartitionRequest {
             if batch.base_offset() < std::mem::replace(&mut end, batch.end_offset()) {
                 return Err(errors::invalid("the batches are out of order"));
             }
+        }
+        if !self.schema_ids.is_empty() {
+            Box::pin(add_schemas(
+                node,
+                &name,
+                std::mem::take(&mut self.schema_ids),
+            ))
+            .await?;
         }
         match node.room() {
             RecordRoom::Free => call_leader(node, self, &origin).await,

@@ -1,5 +1,6 @@
 //! The steps of a restore that change the metadata. Their rules are in `flotilla_state::metadata`.
 
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::time::Duration;
 
@@ -11,12 +12,13 @@ use flotilla_state::metadata::{
     MetadataState, Restore, RestoreCommand, RestorePlan, RestoreScope, RestoreSource,
     RestoredTopic, Topic,
 };
-use flotilla_types::{ErrorCode, TopicId};
+use flotilla_types::{ErrorCode, TopicId, TopicName};
 use futures::future::BoxFuture;
 
+use super::BackupService;
 use super::adoption::{Adoption, Promoting, expired_point, own_point};
 use super::staying::{archived_topics, loaded_bytes, require_room};
-use super::{BackupService, warnings};
+use super::warnings::{self, Search};
 use crate::api::stored_work::PAUSED;
 use crate::core::call::LocalCall;
 use crate::core::metadata::saving::save_point;
@@ -27,6 +29,8 @@ use crate::core::{errors, standing};
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the last step waits for the first recovery point with the restored topics.
 const POINT_TIMEOUT: Duration = Duration::from_secs(20);
+/// More schemas than the records of one call can name.
+const LOADED_SCHEMA_IDS_MAX: usize = 1 << 18;
 const ROOM_ADVICE: &str = "enlarge the disks, restore fewer topics, or give a new cluster the archive as its archive.url. If the \
      records compress well, add --ignore-disk-space";
 
@@ -98,18 +102,7 @@ pub(crate) fn begin_restore<'a>(
         let saved = restore
             .saved()
             .map_err(|rejection| errors::from_metadata_rejection(&rejection))?;
-        if saved.uses_subjects() {
-            node.require_subjects().await?;
-        }
-        let versions_max = Topic::schema_versions_max(state.format_level());
-        if saved
-            .topics()
-            .any(|topic| topic.schemas.len() > versions_max)
-        {
-            let feature = "a backup with more than 100 versions of a schema";
-            node.require_level(Topic::MANY_SCHEMAS_LEVEL, feature)
-                .await?;
-        }
+        require_level_for(node, request, &saved).await?;
         let mut plan = plan(node, request, &saved, promoting);
         if restore
             .plan()
@@ -156,7 +149,22 @@ pub(crate) fn begin_restore<'a>(
             None if promoting.is_some() => return Err(expired_point()),
             Some(_) | None => {}
         }
+        let searches = request.reports_schemas
+            && !request.leaves_subjects
+            && after.format_level() >= Topic::SUBJECTS_LEVEL;
+        let mut warnings = warnings::all(node, &saved, &after, &plan, request.taken_at_ms);
+        let search = match (searches, archived.is_empty()) {
+            (false, _) => Search::None,
+            (true, false) => Search::LoadedRecords,
+            (true, true) => Search::AllRecords,
+        };
+        warnings.extend(warnings::missing_subjects(&saved, &after, &plan, search));
         let response = v1::BeginRestoreResponse {
+            absent_schemas: if searches {
+                absent_schemas(&saved, &after)
+            } else {
+                BTreeMap::new()
+            },
             hidden_topics: plan
                 .topics
                 .iter()
@@ -164,7 +172,7 @@ pub(crate) fn begin_restore<'a>(
                 .collect(),
             has_adopted_archive,
             archived_topics: archived,
-            warnings: warnings::all(node, &saved, &after, &plan, request.taken_at_ms),
+            warnings,
         };
         propose(node, RestoreCommand::Begin(request.restore_id, plan)).await?;
         if !is_cluster && !response.archived_topics.is_empty() {
@@ -172,6 +180,73 @@ pub(crate) fn begin_restore<'a>(
         }
         Ok(response)
     })
+}
+
+/// Below these format levels, a restore would lose something of the backup, or ignore the request.
+async fn require_level_for(
+    node: &Node,
+    request: &v1::BeginRestoreRequest,
+    saved: &MetadataState,
+) -> Result<(), ApiError> {
+    if saved.uses_subjects() {
+        node.require_subjects().await?;
+    }
+    if saved.uses_later_subjects() {
+        let feature = "a backup with metadata of schemas, key_subjects or value_subjects";
+        node.require_later_subjects(feature).await?;
+    }
+    if request.leaves_subjects {
+        if request.scope() == v1::RestoreScope::Cluster {
+            return Err(errors::invalid(
+                "a whole cluster is restored with its subjects: select topics",
+            ));
+        }
+        node.require_later_subjects("a restore without subjects")
+            .await?;
+    }
+    let versions_max = Topic::schema_versions_max(node.state().format_level());
+    if saved
+        .topics()
+        .any(|topic| topic.schemas.len() > versions_max)
+    {
+        let feature = "a backup with more than 100 versions of a schema";
+        node.require_level(Topic::MANY_SCHEMAS_LEVEL, feature)
+            .await?;
+    }
+    Ok(())
+}
+
+/// The schemas for which the caller searches the records.
+fn absent_schemas(saved: &MetadataState, after: &MetadataState) -> BTreeMap<u32, String> {
+    let absent = after.subjects().schemas_missing_from(saved.subjects());
+    absent
+        .map(|schema| (schema.id.get(), schema.guid.to_string()))
+        .collect()
+}
+
+/// Makes the schemas part of the restore that loads this topic.
+pub(super) async fn add_schemas(
+    node: &Node,
+    topic: &TopicName,
+    ids: Vec<u32>,
+) -> Result<(), ApiError> {
+    node.require_later_subjects("restoring the schemas that records name")
+        .await?;
+    let state = node.state();
+    let restore = state.unfinished_restore().filter(|restore| {
+        let mut planned = restore.plan().into_iter().flat_map(|plan| &plan.topics);
+        planned.any(|planned| restore.hidden_name(planned) == *topic)
+    });
+    let restore = restore
+        .ok_or_else(|| errors::invalid(format!("topic {topic} does not belong to a restore")))?;
+    if ids.len() > LOADED_SCHEMA_IDS_MAX {
+        return Err(errors::invalid(format!(
+            "a call can name at most {LOADED_SCHEMA_IDS_MAX} schemas"
+        )));
+    }
+    propose(node, RestoreCommand::AddSchemas(restore.id(), ids))
+        .await
+        .map(drop)
 }
 
 async fn take_over_as_planned(node: &Node, id: u64) -> Result<(), ApiError> {
@@ -196,7 +271,9 @@ async fn take_over_as_planned(node: &Node, id: u64) -> Result<(), ApiError> {
 
 fn is_same_plan(begun: &RestorePlan, repeated: &RestorePlan) -> bool {
     let ids = |plan: &RestorePlan| Vec::from_iter(plan.topics.iter().map(|topic| topic.id));
-    discriminant(&begun.scope) == discriminant(&repeated.scope) && ids(begun) == ids(repeated)
+    discriminant(&begun.scope) == discriminant(&repeated.scope)
+        && begun.leaves_subjects == repeated.leaves_subjects
+        && ids(begun) == ids(repeated)
 }
 
 /// The metadata after the restore.
@@ -318,6 +395,7 @@ fn plan(
         },
         topics: topics.collect(),
         keeps_expired: request.keeps_expired,
+        leaves_subjects: request.leaves_subjects.then_some(true),
         began_at_ms: node.now().as_millis(),
         pauses: [("paused", "true"), (PAUSED, "")]
             .map(|(key, value)| (key.to_owned(), value.to_owned())),

@@ -1,6 +1,6 @@
 //! What a restore leaves out or changes, and what needs an action afterwards.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_secrets::{UnsealError, is_sealed};
 use flotilla_state::metadata::{MetadataState, RestorePlan, RestoreScope, WorkKind};
@@ -8,6 +8,15 @@ use flotilla_types::{SubjectName, TopicId};
 
 use crate::api::stored_work::is_deleted;
 use crate::core::node::Node;
+
+/// Which records the caller searches for the ids of schemas.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Search {
+    None,
+    /// Others stay in the archive.
+    LoadedRecords,
+    AllRecords,
+}
 
 /// `after` is the metadata after the restore.
 pub(super) fn all(
@@ -19,7 +28,6 @@ pub(super) fn all(
 ) -> Vec<String> {
     let mut warnings = topic_warnings(saved, plan, taken_at_ms);
     warnings.extend(access_warnings(saved, after, plan.scope));
-    warnings.extend(missing_subjects(saved, after));
     warnings.extend(added_rules(&node.state(), after, plan.scope));
     if plan.source.is_none_or(|source| source.promotion.is_none()) {
         warnings.extend(work_warnings(node, saved, plan.scope));
@@ -61,17 +69,40 @@ fn topic_warnings(saved: &MetadataState, plan: &RestorePlan, taken_at_ms: i64) -
 }
 
 /// Those of the topics that stay in the backup are not needed.
-fn missing_subjects(saved: &MetadataState, after: &MetadataState) -> Option<String> {
-    let missing = after.subjects().subjects_missing_from(saved.subjects());
-    let of_no_topic = |name: &&SubjectName| {
-        name.topic()
-            .is_none_or(|topic| saved.topic_named(&topic).is_none())
+pub(super) fn missing_subjects(
+    saved: &MetadataState,
+    after: &MetadataState,
+    plan: &RestorePlan,
+    search: Search,
+) -> Option<String> {
+    let restored: BTreeSet<_> = plan
+        .topics
+        .iter()
+        .map(|topic| TopicId::new(topic.id))
+        .collect();
+    let may_be_needed = |name: &&SubjectName| {
+        let owning = name
+            .owning_topic()
+            .and_then(|topic| saved.topic_named(&topic));
+        owning.is_none_or(|topic| restored.contains(&topic.id))
     };
+    let missing = after.subjects().subjects_missing_from(saved.subjects());
     let names: Vec<_> = missing
-        .filter(of_no_topic)
+        .filter(may_be_needed)
         .map(ToString::to_string)
         .collect();
-    let text = "these subjects are not restored, so records with their ids cannot be decoded, or get another schema";
+    let text = match search {
+        Search::None => {
+            "these subjects are not restored, so records with their ids cannot be decoded, or are decoded with another schema"
+        }
+        Search::LoadedRecords => {
+            "records that stay in the archive cannot be decoded if they have the ids of these subjects, unless you restore with --load"
+        }
+        Search::AllRecords if plan.scope == RestoreScope::Topics => return None,
+        Search::AllRecords => {
+            "these subjects are restored only if a restored record has one of their ids"
+        }
+    };
     warning(text, &names)
 }
 

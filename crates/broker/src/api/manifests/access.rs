@@ -84,7 +84,7 @@ pub(super) fn allow_topic_changes(
         node.allow(origin, action, Resource::Topic(change.topic.as_str()))?;
     }
     for command in &plan.commands {
-        node.allow_retention_change(origin, command)?;
+        node.allow_topic_settings(origin, command)?;
         if let MetadataCommand::RegisterSchema { name, .. } = command {
             node.allow(origin, AccessAction::Alter, Resource::Topic(name.as_str()))?;
         }

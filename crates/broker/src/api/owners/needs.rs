@@ -29,6 +29,8 @@ pub(super) enum Need {
     /// Publishing to any topic that begins with one of these.
     Targets(Vec<String>),
     DeadLetters(AccessAction, String),
+    /// For the dead-letter topic that a subscription creates. It needs no rule, but none may deny it.
+    OwnDeadLetters(AccessAction, String),
     /// Naming the connector as the user of a schema, which keeps the subject from being deleted.
     Schemas(String),
 }
@@ -40,7 +42,9 @@ impl Need {
             Self::Source(topic) => Some((AccessAction::Consume, Resource::Topic(topic))),
             Self::ShareGroup(group) => Some((AccessAction::Consume, Resource::Group(group))),
             Self::Secret(name) => Some((AccessAction::Use, Resource::Secret(name))),
-            Self::DeadLetters(action, topic) => Some((*action, Resource::Topic(topic))),
+            Self::DeadLetters(action, topic) | Self::OwnDeadLetters(action, topic) => {
+                Some((*action, Resource::Topic(topic)))
+            }
             Self::Schemas(connector) => {
                 Some((AccessAction::Describe, Resource::Connector(connector)))
             }
@@ -83,7 +87,7 @@ impl fmt::Display for Need {
                 f,
                 "describe connector:{connector}, which is needed to register its schemas"
             ),
-            Self::DeadLetters(action, topic) => {
+            Self::DeadLetters(action, topic) | Self::OwnDeadLetters(action, topic) => {
                 write!(f, "{action} topic:{topic}, the dead-letter topic")
             }
         }
@@ -131,6 +135,18 @@ fn subscription_needs(
     let dead_letters = |action| Need::DeadLetters(action, dead_letter_topic(name).to_string());
     if has_foreign_dead_letters(state, name, work) {
         needs.extend([AccessAction::Publish, AccessAction::Consume].map(dead_letters));
+    } else {
+        let topic = dead_letter_topic(name);
+        if state.topic_named(&topic).is_none() {
+            needs.insert(Need::OwnDeadLetters(
+                AccessAction::Create,
+                topic.to_string(),
+            ));
+        }
+        needs.insert(Need::OwnDeadLetters(
+            AccessAction::Publish,
+            topic.to_string(),
+        ));
     }
     // Others can have written to the topic, even if the subscription has created it.
     if work.requests.values().any(|request| is_redrive(request)) {

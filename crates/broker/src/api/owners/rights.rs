@@ -37,6 +37,9 @@ impl<'a> Rights<'a> {
         if self.node.may_everything(self.principal) {
             return true;
         }
+        if matches!(need, Need::OwnDeadLetters(..)) {
+            return !self.are_denied(need);
+        }
         let Need::Targets(prefixes) = need else {
             return need
                 .access()

@@ -1,6 +1,6 @@
 //! Validates keys and values against the subjects of their topic, as `key_validation` and `value_validation` ask.
 //!
-//! An absent key or value is always valid. Otherwise it must name a version of the subject that is not deleted.
+//! An absent key or value is always valid. Otherwise it must name a version that is not deleted, in one of these subjects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flotilla_batch::Record;
 use flotilla_compute::Share;
-use flotilla_config::{SchemaValidation, ValidationLevel};
+use flotilla_config::{SchemaValidation, SubjectSelection, ValidationLevel};
 use flotilla_formats::{DecodeError, Framed, FramingError, Part, Schema, SchemaKey};
 use flotilla_protocol::ApiError;
-use flotilla_state::metadata::{RegisteredSchema, SubjectTable};
-use flotilla_types::{SchemaId, SchemaType, SubjectName, TopicName};
+use flotilla_state::metadata::{RegisteredSchema, Subject, SubjectTable, Topic};
+use flotilla_types::{SchemaId, SchemaType};
 
 use super::unvalidated::{Refusals, Unvalidated};
 use crate::api::compiled_schemas::{CompiledSchemas, ids_of};
@@ -24,8 +24,9 @@ const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// The checks for the records of one request.
 pub(super) struct SubjectCheck {
-    topic: TopicName,
     validation: SchemaValidation,
+    key_subjects: SubjectSelection,
+    value_subjects: SubjectSelection,
     table: Arc<SubjectTable>,
     compiled: Arc<CompiledSchemas>,
     /// The keys that were found in a subject.
@@ -41,25 +42,24 @@ pub(super) struct SubjectCheck {
 enum Invalid {
     #[error(transparent)]
     Framing(#[from] FramingError),
-    #[error("its schema {key} is not a version of subject {subject}: register it there")]
+    #[error(
+        "its schema {key} is not a version of subject {subjects}: register it there, or add its subject to {part}_subjects"
+    )]
     NotInSubject {
         key: SchemaKey,
-        subject: SubjectName,
+        part: Part,
+        subjects: SubjectSelection,
     },
     #[error("it does not match its schema {key}: {error}")]
     Payload { key: SchemaKey, error: DecodeError },
 }
 
 impl SubjectCheck {
-    pub(super) fn new(
-        node: &Node,
-        compiled: &Arc<CompiledSchemas>,
-        topic: &TopicName,
-        validation: SchemaValidation,
-    ) -> Self {
+    pub(super) fn new(node: &Node, compiled: &Arc<CompiledSchemas>, topic: &Topic) -> Self {
         Self {
-            topic: topic.clone(),
-            validation,
+            validation: topic.validation,
+            key_subjects: topic.subjects.of_keys(&topic.name),
+            value_subjects: topic.subjects.of_values(&topic.name),
             table: node.state().subjects().clone(),
             compiled: compiled.clone(),
             accepted: BTreeMap::new(),
@@ -83,7 +83,11 @@ impl SubjectCheck {
         if node.state().subjects().revision() == check.table.revision() {
             return result;
         }
-        let check = Self::new(node, &check.compiled, &check.topic, check.validation);
+        let check = Self {
+            table: node.state().subjects().clone(),
+            accepted: BTreeMap::new(),
+            ..check
+        };
         check.run(unvalidated, share).await?.1
     }
 
@@ -163,8 +167,12 @@ impl SubjectCheck {
         let key = framed.schema;
         let Some(id) = self.accept(part, key) else {
             self.has_met_unknown = true;
-            let subject = self.subject(part);
-            return Ok(Some(Invalid::NotInSubject { key, subject }));
+            let subjects = self.subjects(part).clone();
+            return Ok(Some(Invalid::NotInSubject {
+                key,
+                part,
+                subjects,
+            }));
         };
         if self.level(part) != ValidationLevel::Full {
             return Ok(None);
@@ -191,16 +199,23 @@ impl SubjectCheck {
         Some(id)
     }
 
-    /// The schema, if a version of the subject has it.
+    /// The schema, if a version of a subject has it.
     fn version_with(&self, part: Part, key: SchemaKey) -> Option<&RegisteredSchema> {
         let ids = ids_of(&self.table, key);
-        let mut newest_first = self
-            .table
-            .subject(&self.subject(part))?
-            .live_versions()
-            .rev();
-        let version = newest_first.find(|version| ids.contains(&version.id))?;
-        self.table.schema(version.id)
+        let id_in = |subject: &Subject| {
+            let mut newest_first = subject.live_versions().rev().map(|version| version.id);
+            newest_first.find(|id| ids.contains(id))
+        };
+        let selection = self.subjects(part);
+        let mut found =
+            (selection.names().iter()).find_map(|name| id_in(self.table.subject(name)?));
+        if found.is_none() && selection.has_pattern() {
+            let having = ids.iter().flat_map(|id| self.table.subjects_of(*id));
+            found = having
+                .filter(|subject| selection.contains(&subject.name))
+                .find_map(id_in);
+        }
+        self.table.schema(found?)
     }
 
     fn level(&self, part: Part) -> ValidationLevel {
@@ -210,10 +225,10 @@ impl SubjectCheck {
         }
     }
 
-    fn subject(&self, part: Part) -> SubjectName {
+    fn subjects(&self, part: Part) -> &SubjectSelection {
         match part {
-            Part::Key => SubjectName::of_keys(&self.topic),
-            Part::Value => SubjectName::of_values(&self.topic),
+            Part::Key => &self.key_subjects,
+            Part::Value => &self.value_subjects,
         }
     }
 }

@@ -76,7 +76,7 @@ impl SchemasInForce {
         } else if !validation.is_on() {
             return Ok(None);
         }
-        let subjects = || SubjectCheck::new(node, &self.registered, &topic.name, validation);
+        let subjects = || SubjectCheck::new(node, &self.registered, topic);
         Ok(Some(Checks {
             own_schema,
             subjects: validation.is_on().then(subjects),

@@ -164,7 +164,11 @@ impl Call for v1::CreateAssignedTopicRequest {
 }
 
 impl LocalCall for v1::CreateAssignedTopicRequest {
-    async fn handle(self, service: &ReplicaService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &ReplicaService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let (node, name) = (&service.node, TopicName::parse(&self.name)?);
         let config = exact_settings(&self.config)?;
         parse_settings(&config)?;
@@ -180,6 +184,7 @@ impl LocalCall for v1::CreateAssignedTopicRequest {
             replicas: ChosenReplicas::Nodes(partitions),
             config: config.into_iter().collect(),
         });
+        node.allow_topic_settings(&origin, &command)?;
         let topic = if self.dry_run {
             service.topics.rehearse(&command)?;
             None

@@ -130,6 +130,7 @@ impl ResolvedSource {
             schema_type: self.schema_type,
             text: text.into(),
             references: self.references,
+            metadata: None,
         };
         Ok(Candidate { parsed, schema })
     }

@@ -82,7 +82,14 @@ impl Call for v1::ConfigureSubjectRequest {
             ("mode", self.reset_mode),
         ];
         let resets = resets.into_iter().filter(|(_, is_reset)| *is_reset);
+        let metadata = [
+            ("default", set.default_metadata.is_some()),
+            ("override", set.override_metadata.is_some()),
+        ];
+        let metadata = metadata.into_iter().filter(|(_, is_set)| *is_set);
+        let metadata = Vec::from_iter(metadata.map(|(name, _)| name)).join(",");
         let entry = entry
+            .with_some("metadata", (!metadata.is_empty()).then_some(metadata))
             .with_some("compatibility", set.compatibility)
             .with_some("mode", set.mode)
             .with_some("normalize", set.normalize)
@@ -99,7 +106,7 @@ impl LocalCall for v1::ConfigureSubjectRequest {
     ) -> Result<Self::Response, ApiError> {
         let allowed =
             |name| rights::allowed_subject(&service.node, &origin, AccessAction::Alter, name);
-        let change = SettingsChange {
+        let mut change = SettingsChange {
             subject: self.subject.as_deref().map(allowed).transpose()?,
             set: messages::read_settings(&self.set.clone().unwrap_or_default())?,
             resets_compatibility: self.reset_compatibility,
@@ -107,12 +114,23 @@ impl LocalCall for v1::ConfigureSubjectRequest {
             is_forced: self.force,
             payer: service.payer(&origin),
         };
+        // Some clients always send empty metadata, and there is none to remove yet.
+        if service.node.state().format_level() < SubjectCommand::METADATA_LEVEL {
+            change
+                .set
+                .default_metadata
+                .take_if(|metadata| metadata.is_empty());
+            change
+                .set
+                .override_metadata
+                .take_if(|metadata| metadata.is_empty());
+        }
         let table = service.registry_to_change().await?.table;
         let previous = match &change.subject {
             None => messages::defaults(&table),
             Some(name) => {
-                let own = table.subject(name).map(|subject| subject.settings);
-                messages::settings(own.unwrap_or_default())
+                let own = table.subject(name).map(|subject| &subject.settings);
+                own.map(messages::settings).unwrap_or_default()
             }
         };
         service

@@ -4,6 +4,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{Subject, SubjectSettings, SubjectTable, SubjectVersion};
 use flotilla_types::{CompatibilityLevel, SchemaId, SubjectMode, SubjectName};
 
+use super::metadata;
 use crate::api::compiled_schemas::require_schema;
 
 pub(super) fn schema(table: &SubjectTable, id: SchemaId) -> Result<v1::IdentifiedSchema, ApiError> {
@@ -23,6 +24,7 @@ pub(super) fn schema(table: &SubjectTable, id: SchemaId) -> Result<v1::Identifie
             schema_type: schema.schema_type.to_string(),
             text: (*schema.text).to_owned(),
             references: references.collect(),
+            metadata: schema.metadata.as_deref().map(metadata::write),
         }),
     })
 }
@@ -52,15 +54,17 @@ pub(super) fn subject(table: &SubjectTable, subject: &Subject) -> v1::Subject {
         versions: versions
             .map(|one| version(table, &subject.name, one))
             .collect(),
-        settings: Some(settings(subject.settings)),
+        settings: Some(settings(&subject.settings)),
     }
 }
 
-pub(super) fn settings(settings: SubjectSettings) -> v1::SubjectSettings {
+pub(super) fn settings(settings: &SubjectSettings) -> v1::SubjectSettings {
     v1::SubjectSettings {
         compatibility: settings.compatibility.map(|level| level.to_string()),
         mode: settings.mode.map(|mode| mode.to_string()),
         normalize: settings.normalizes,
+        default_metadata: settings.default_metadata.as_deref().map(metadata::write),
+        override_metadata: settings.override_metadata.as_deref().map(metadata::write),
     }
 }
 
@@ -70,6 +74,7 @@ pub(super) fn defaults(table: &SubjectTable) -> v1::SubjectSettings {
         compatibility: Some(defaults.compatibility().to_string()),
         mode: Some(defaults.mode().to_string()),
         normalize: Some(defaults.normalizes()),
+        ..settings(&defaults)
     }
 }
 
@@ -86,5 +91,7 @@ pub(super) fn read_settings(message: &v1::SubjectSettings) -> Result<SubjectSett
             .map(SubjectMode::parse)
             .transpose()?,
         normalizes: message.normalize,
+        default_metadata: metadata::read(message.default_metadata.as_ref())?,
+        override_metadata: metadata::read(message.override_metadata.as_ref())?,
     })
 }

@@ -9,7 +9,9 @@
 mod candidate;
 mod changes;
 mod compatibility;
+mod lookup;
 mod messages;
+mod metadata;
 mod reads;
 mod registration;
 mod rights;

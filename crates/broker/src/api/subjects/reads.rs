@@ -8,8 +8,9 @@ use flotilla_types::{ErrorCode, SchemaGuid, SchemaId, SchemaType, SubjectName};
 
 use super::candidate::{Deleted, ResolvedSource};
 use super::compatibility::{compare, compared_versions};
+use super::lookup::Lookup;
 use super::service::{Registry, SubjectService, compute_until, deadline};
-use super::{messages, rights};
+use super::{messages, metadata, rights};
 use crate::api::compiled_schemas::{dependencies, ids_of, require_schema, unknown_schema};
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
 use crate::core::errors::from_subject_rejection;
@@ -18,6 +19,8 @@ use crate::core::origin::Origin;
 
 /// A page of subjects ends after this many versions and subjects. With the longest names, that is about 6 MB.
 const PAGE_ENTRIES_MAX: usize = 1_000;
+/// In a page, this much metadata counts as one entry.
+const PAGE_ENTRY_BYTES: usize = 4 << 10;
 /// Maximum number of versions that are listed with a schema.
 const LISTED_VERSIONS_MAX: usize = 10_000;
 
@@ -102,6 +105,13 @@ impl LocalCall for v1::GetRegisteredSchemaRequest {
                     return Err(ApiError::new(ErrorCode::InvalidArgument, message));
                 }
             }
+        } else if let Some(name) = &self.subject
+            && let Some(subject) = table.subject(&SubjectName::parse(name)?)
+            && rights::sees(node, &origin, &subject.name)
+        {
+            let versions = subject.versions.iter().filter(|version| version.id == id);
+            response.versions =
+                Vec::from_iter(versions.map(|one| messages::version(table, &subject.name, one)));
         }
         Ok(response)
     }
@@ -131,7 +141,13 @@ impl LocalCall for v1::GetSubjectVersionRequest {
         let registry = service.registry_to_read(&origin).await?;
         let table = &registry.table;
         rights::allow_version(node, &origin, table, &name, self.version)?;
-        let version = table.require_version(&name, self.version, self.include_deleted);
+        let number = match self.version {
+            None if !self.properties.is_empty() => {
+                Some(latest_with_properties(table, &name, &self)?)
+            }
+            number => number,
+        };
+        let version = table.require_version(&name, number, self.include_deleted);
         let version = version.map_err(|rejection| from_subject_rejection(&rejection))?;
         let referrers = table.referrers_of_version(&name, version).map(|one| one.id);
         let referenced_by = referrers
@@ -146,6 +162,29 @@ impl LocalCall for v1::GetSubjectVersionRequest {
     }
 }
 
+fn latest_with_properties(
+    table: &SubjectTable,
+    name: &SubjectName,
+    request: &v1::GetSubjectVersionRequest,
+) -> Result<u32, ApiError> {
+    let subject = table.require_subject(name, request.include_deleted);
+    let subject = subject.map_err(|rejection| from_subject_rejection(&rejection))?;
+    let found = subject.versions.iter().rev().find(|version| {
+        (request.include_deleted || !version.is_deleted)
+            && metadata::has_properties(metadata::stored(table, version.id), &request.properties)
+    });
+    let found = found.ok_or_else(|| {
+        not_found(format!(
+            "subject {name} has no version with these properties"
+        ))
+    })?;
+    Ok(found.number)
+}
+
+fn not_found(message: String) -> ApiError {
+    ApiError::new(ErrorCode::UnknownSchema, message).with_reason(ErrorReason::SchemaNotFound)
+}
+
 impl LocalCall for v1::FindSubjectVersionRequest {
     async fn handle(
         self,
@@ -153,36 +192,30 @@ impl LocalCall for v1::FindSubjectVersionRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
-        let name = rights::allowed_subject(node, &origin, AccessAction::Describe, &self.subject)?;
+        node.require_some_rule(&origin)?;
+        let name = SubjectName::parse(&self.subject)?;
         let registry = service.registry_to_read(&origin).await?;
         let table = &registry.table;
-        let subject = table.require_subject(&name, self.include_deleted);
-        let subject = subject
-            .map_err(|rejection| from_subject_rejection(&rejection))?
-            .clone();
-        let source = ResolvedSource::new(
-            node,
-            &origin,
-            table,
-            self.source.as_ref(),
-            Deleted::Included,
-        )?;
-        let normalizes = self.normalize || table.settings_of(&name).normalizes();
-        let deleted = Deleted::included_if(self.include_deleted);
-        let searched = registry.clone();
-        let find = move || {
-            source
-                .parse(&searched.table, normalizes)?
-                .find_in(&searched, &subject, deleted)
+        let lookup = Lookup {
+            source: self.source.as_ref(),
+            normalizes: self.normalize,
+            deleted: Deleted::included_if(self.include_deleted),
         };
-        let version = compute_until(&origin, deadline(), find)
-            .await?
-            .ok_or_else(|| {
-                let message =
-                    format!("subject {name} has no version with this schema: register it");
-                ApiError::new(ErrorCode::UnknownSchema, message)
-                    .with_reason(ErrorReason::SchemaNotFound)
-            })?;
+        // Serializers look up each file that their schema imports, so the versions that it refers to are enough.
+        let found = match rights::readable_part(node, &origin, table, &name) {
+            Some(subject) if self.include_deleted || subject.live_versions().next().is_some() => {
+                lookup.find_in(subject, service, &origin, &registry).await?
+            }
+            Some(_) | None => None,
+        };
+        let Some(version) = found else {
+            rights::allow(node, &origin, AccessAction::Describe, &name)?;
+            let subject = table.require_subject(&name, self.include_deleted);
+            subject.map_err(|rejection| from_subject_rejection(&rejection))?;
+            return Err(not_found(format!(
+                "subject {name} has no version with this schema: register it"
+            )));
+        };
         Ok(v1::FindSubjectVersionResponse {
             version: Some(messages::version(table, &name, &version)),
             schema: Some(schema_message(&registry, &origin, version.id, self.serialized).await?),
@@ -251,7 +284,8 @@ impl LocalCall for v1::ListSubjectsRequest {
         let mut entries = 0;
         for subject in subjects {
             response.subjects.push(messages::subject(&table, subject));
-            entries += 1 + subject.versions.len();
+            entries +=
+                1 + subject.versions.len() + subject.settings.metadata_bytes() / PAGE_ENTRY_BYTES;
             if entries >= PAGE_ENTRIES_MAX {
                 response.next_page_token = subject.name.to_string();
                 break;

@@ -3,13 +3,16 @@
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{
-    Import, Registration, Subject, SubjectCommand, SubjectRejection, SubjectVersion,
+    Import, Registration, SchemaMetadata, Subject, SubjectCommand, SubjectRejection, SubjectTable,
+    SubjectVersion,
 };
 use flotilla_types::{ErrorCode, SchemaGuid, SchemaId, SubjectMode, SubjectName, WorkName};
 use tokio::time::Instant;
 
 use super::candidate::{Deleted, ResolvedSource};
 use super::compatibility::{compare, compared_versions};
+use super::lookup::{Lookup, Search};
+use super::metadata::{self, WantedMetadata};
 use super::service::{Registry, SubjectService, compute_until, deadline};
 use super::{messages, rights};
 use crate::core::audit::Change;
@@ -20,7 +23,11 @@ use crate::core::origin::Origin;
 /// What a registration has to do.
 enum Plan {
     Exists(SubjectVersion),
-    Add(Box<Registration>, Vec<String>),
+    Add {
+        registration: Box<Registration>,
+        number: u32,
+        warnings: Vec<String>,
+    },
 }
 
 impl Call for v1::RegisterSubjectVersionRequest {
@@ -48,7 +55,11 @@ impl LocalCall for v1::RegisterSubjectVersionRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
-        let name = rights::allowed_subject(node, &origin, AccessAction::Publish, &self.subject)?;
+        let name = SubjectName::parse(&self.subject)?;
+        if let Err(denial) = rights::allow(node, &origin, AccessAction::Publish, &name) {
+            let found = find_readable(service, &origin, &name, &self).await?;
+            return found.ok_or(denial);
+        }
         if let Some(connector) = &self.connector {
             WorkName::parse(connector)?;
             node.allow(
@@ -59,23 +70,30 @@ impl LocalCall for v1::RegisterSubjectVersionRequest {
         }
         let deadline = deadline();
         let mut response = v1::RegisterSubjectVersionResponse::default();
-        // After a change, the next round finds the new version.
         let mut registry = service.registry_to_read(&origin).await?;
         let version = loop {
-            match plan(service, &origin, &registry, &name, &self, deadline).await? {
+            let number = match plan(service, &origin, &registry, &name, &self, deadline).await? {
                 Plan::Exists(version) => break version,
-                Plan::Add(registration, warnings) => {
+                Plan::Add {
+                    registration,
+                    number,
+                    warnings,
+                } => {
                     allow_new_version(service, &origin, &name)?;
                     let command = SubjectCommand::Register(*registration);
                     response.created = service.change(command, deadline).await?;
                     response.warnings = warnings;
+                    number
                 }
-            }
-            registry = if response.created {
-                service.registry()
-            } else {
-                service.registry_to_change().await?
             };
+            if !response.created {
+                registry = service.registry_to_change().await?;
+                continue;
+            }
+            registry = service.registry();
+            if let Ok(version) = registry.table.require_version(&name, Some(number), true) {
+                break *version;
+            }
         };
         let subject = registry.table.subject(&name);
         if let Some(connector) = self.connector
@@ -90,6 +108,53 @@ impl LocalCall for v1::RegisterSubjectVersionRequest {
     }
 }
 
+/// Serializers register their schema and its imports even if these exist. That changes nothing, so the right to read is enough.
+async fn find_readable(
+    service: &SubjectService,
+    origin: &Origin,
+    name: &SubjectName,
+    request: &v1::RegisterSubjectVersionRequest,
+) -> Result<Option<v1::RegisterSubjectVersionResponse>, ApiError> {
+    if request.connector.is_some() || request.version.is_some() {
+        return Ok(None);
+    }
+    service.node.require_some_rule(origin)?;
+    let registry = service.registry_to_read(origin).await?;
+    let table = &registry.table;
+    let Some(subject) = rights::readable_part(&service.node, origin, table, name) else {
+        return Ok(None);
+    };
+    let lookup = Lookup {
+        source: request.source.as_ref(),
+        normalizes: request.normalize,
+        deleted: Deleted::Excluded,
+    };
+    let Some(version) = lookup.find_in(subject, service, origin, &registry).await? else {
+        return Ok(None);
+    };
+    Ok(Some(v1::RegisterSubjectVersionResponse {
+        version: Some(messages::version(table, name, &version)),
+        schema: Some(messages::schema(table, version.id)?),
+        ..Default::default()
+    }))
+}
+
+/// The schema of the latest version, if the request has only metadata.
+fn latest_source(
+    table: &SubjectTable,
+    name: &SubjectName,
+    source: Option<&v1::SchemaSource>,
+) -> Result<Option<v1::SchemaSource>, ApiError> {
+    if !source.is_some_and(|source| source.text.is_empty() && source.metadata.is_some()) {
+        return Ok(None);
+    }
+    let latest = table.require_version(name, None, false).map_err(|_| {
+        let message = format!("the request has only metadata, and subject {name} has no version to take the schema from");
+        ApiError::new(ErrorCode::SchemaInvalid, message)
+    })?;
+    Ok(messages::schema(table, latest.id)?.source)
+}
+
 async fn plan(
     service: &SubjectService,
     origin: &Origin,
@@ -99,15 +164,19 @@ async fn plan(
     deadline: Instant,
 ) -> Result<Plan, ApiError> {
     let source = request.source.as_ref();
+    let wanted = WantedMetadata::new(&registry.table, name, source)?;
+    let latest = latest_source(&registry.table, name, source)?;
     let source = ResolvedSource::new(
         &service.node,
         origin,
         &registry.table,
-        source,
+        latest.as_ref().or(source),
         Deleted::Excluded,
     )?;
     let settings = registry.table.settings_of(name);
     let normalizes = request.normalize || settings.normalizes();
+    // New settings lead to a new version. A connector keeps its ids, because they are part of the keys of its records.
+    let follows_settings = settings.has_metadata() && request.connector.is_none();
     let registry = registry.clone();
     let name = name.clone();
     let payer = service.payer(origin);
@@ -116,9 +185,18 @@ async fn plan(
     compute_until(origin, deadline, move || {
         let candidate = source.parse(&registry.table, normalizes)?;
         let subject = registry.table.subject(&name);
-        if let Some(subject) = subject
-            && let Some(version) = candidate.find_in(&registry, subject, Deleted::Excluded)?
-        {
+        let search = Search {
+            candidate: &candidate,
+            wanted: &wanted,
+            registry: &registry,
+            deleted: Deleted::Excluded,
+        };
+        let found = match subject {
+            Some(subject) if follows_settings => search.with(subject, &wanted.effective)?,
+            Some(subject) => search.with_any_metadata(subject)?,
+            None => None,
+        };
+        if let Some(version) = found {
             require_number(&name, expected, version.number)?;
             return Ok(Plan::Exists(version));
         }
@@ -128,7 +206,8 @@ async fn plan(
             return Err(from_subject_rejection(&SubjectRejection::WrongMode { subject, mode }));
         }
         // The revision in the command keeps this true until it is applied.
-        require_number(&name, expected, subject.map_or(1, Subject::next_number))?;
+        let number = subject.map_or(1, Subject::next_number);
+        require_number(&name, expected, number)?;
         let level = settings.compatibility();
         let versions = compared_versions(subject, level);
         let mut comparison = compare(&registry, &candidate.parsed, &versions, level)?;
@@ -152,11 +231,15 @@ async fn plan(
         let registration = Registration {
             revision: subject.map_or(0, |subject| subject.revision),
             subject: name,
-            schema: candidate.schema,
+            schema: wanted.add_to(candidate.schema, number)?,
             payer,
             now,
         };
-        Ok(Plan::Add(Box::new(registration), comparison.warnings))
+        Ok(Plan::Add {
+            registration: Box::new(registration),
+            number,
+            warnings: comparison.warnings,
+        })
     })
     .await
 }
@@ -222,6 +305,11 @@ impl LocalCall for v1::ImportSubjectVersionRequest {
             )));
         }
         let guid = self.guid.as_deref().map(SchemaGuid::parse).transpose()?;
+        let given = metadata::read(
+            self.source
+                .as_ref()
+                .and_then(|source| source.metadata.as_ref()),
+        )?;
         let deadline = deadline();
         loop {
             let before = service.registry_to_change().await?.table;
@@ -234,9 +322,17 @@ impl LocalCall for v1::ImportSubjectVersionRequest {
                 candidate.verify_stored_text(&table)?;
                 Ok(candidate.schema)
             };
+            let mut schema = compute_until(&origin, deadline, parse).await?;
+            // An id that was imported without its metadata keeps that meaning.
+            let present = before.schema(SchemaId::new(self.id));
+            if let Some(given) = &given
+                && present.is_none_or(|present| present.digest != schema.digest)
+            {
+                schema = metadata::with_metadata(schema, SchemaMetadata::clone(given));
+            }
             let import = Import {
                 subject: name.clone(),
-                schema: compute_until(&origin, deadline, parse).await?,
+                schema,
                 id: SchemaId::new(self.id),
                 guid,
                 version: self.version,

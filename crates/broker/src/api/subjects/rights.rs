@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use flotilla_protocol::{ApiError, group_names};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::SubjectTable;
+use flotilla_state::metadata::{Subject, SubjectTable};
 use flotilla_types::{ErrorCode, SchemaId, SubjectName};
 
 use crate::core::audit::Change;
@@ -82,6 +82,23 @@ pub(super) fn allow_version(
     Err(denial)
 }
 
+/// The subject with only the versions that the caller may read. `None` if there are none.
+pub(super) fn readable_part(
+    node: &Node,
+    origin: &Origin,
+    table: &SubjectTable,
+    name: &SubjectName,
+) -> Option<Subject> {
+    let mut subject = table.subject(name)?.clone();
+    if !sees(node, origin, name) {
+        subject.versions.retain(|version| {
+            let mut referrers = table.referrers_of_version(name, version);
+            referrers.any(|schema| sees_schema(node, origin, table, schema.id))
+        });
+    }
+    (!subject.versions.is_empty()).then_some(subject)
+}
+
 /// Records that cannot be decoded are as good as deleted, so a rule that denies their deletion also protects their schemas.
 pub(super) fn allow_making_unreadable(
     node: &Node,
@@ -89,7 +106,7 @@ pub(super) fn allow_making_unreadable(
     name: &SubjectName,
 ) -> Result<(), ApiError> {
     let caller = origin.caller();
-    let Some(topic) = name.topic() else {
+    let Some(topic) = name.owning_topic() else {
         return Ok(());
     };
     let state = node.state();

@@ -230,8 +230,13 @@ impl Call for v1::CreateTopicRequest {
 }
 
 impl LocalCall for v1::CreateTopicRequest {
-    async fn handle(self, service: &TopicService, _: Origin) -> Result<Self::Response, ApiError> {
+    async fn handle(
+        self,
+        service: &TopicService,
+        origin: Origin,
+    ) -> Result<Self::Response, ApiError> {
         let (command, name) = service.creation(self).await?;
+        service.node.allow_topic_settings(&origin, &command)?;
         let topic = Some(service.create_by(&command, &name).await?);
         Ok(v1::CreateTopicResponse { topic })
     }
@@ -349,7 +354,7 @@ impl LocalCall for v1::AlterTopicRequest {
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
         let (command, name) = service.alteration(self).await?;
-        service.node.allow_retention_change(&origin, &command)?;
+        service.node.allow_topic_settings(&origin, &command)?;
         service.change(&command).await?;
         let topic = Some(service.describe(&name).await?);
         Ok(v1::AlterTopicResponse { topic })

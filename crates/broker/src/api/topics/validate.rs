@@ -46,7 +46,7 @@ impl LocalCall for v1::ValidateTopicChangeRequest {
                 total: request.partitions,
             },
         };
-        service.node().allow_retention_change(&origin, &command)?;
+        service.node().allow_topic_settings(&origin, &command)?;
         service.rehearse(&command)?;
         let warnings = match &command {
             MetadataCommand::AddPartitions { name, total } => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_config::{
     DeliveryOptions, KafkaSetting, LocalRetention, SchemaValidation, SubscriptionSettings,
-    TopicConfig, TopicProfile,
+    TopicConfig, TopicProfile, TopicSubjects,
 };
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessRule, ResourceKind};
@@ -89,6 +89,13 @@ impl Node {
         required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
     }
 
+    /// The same for the features of the registry that format level 4 has added.
+    pub(crate) async fn require_later_subjects(&self, feature: &str) -> Result<(), ApiError> {
+        let level = Topic::SUBJECTS_LEVEL.max(SubjectCommand::METADATA_LEVEL);
+        let required = self.require_level(level, feature).await;
+        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    }
+
     /// Leaves settings out of the configurations of topics that come from a profile and that some nodes do not know
     /// yet, so that topics of this profile can be created during an upgrade.
     pub(crate) async fn leave_out_later_settings<'a>(
@@ -153,6 +160,9 @@ impl Node {
         }
         if uses_subjects(command) {
             self.require_subjects().await?;
+        }
+        if let Some(feature) = later_feature_of_subjects(command) {
+            self.require_later_subjects(feature).await?;
         }
         if has_denials(command) {
             self.require_owners("rules that deny").await?;
@@ -252,6 +262,30 @@ fn uses_subjects(command: &MetadataCommand) -> bool {
         MetadataCommand::Part(part) => part.commands.iter().any(uses_subjects),
         MetadataCommand::OnBehalf(request) => uses_subjects(&request.command),
         _ => false,
+    }
+}
+
+/// Earlier releases would drop the metadata, and refuse the settings.
+fn later_feature_of_subjects(command: &MetadataCommand) -> Option<&'static str> {
+    const SETTINGS: &str = "key_subjects and value_subjects";
+    let lists = |set: &[(String, String)]| set.iter().any(|(key, _)| TopicSubjects::is_key(key));
+    match command {
+        MetadataCommand::Subjects(command) => {
+            command.has_metadata().then_some("the metadata of schemas")
+        }
+        MetadataCommand::CreateTopic { config, .. }
+        | MetadataCommand::Replicas(ReplicaCommand::CreateTopic { config, .. }) => {
+            lists(config).then_some(SETTINGS)
+        }
+        MetadataCommand::AlterTopic { set, unset, .. } => {
+            (lists(set) || unset.iter().any(|key| TopicSubjects::is_key(key))).then_some(SETTINGS)
+        }
+        MetadataCommand::Together { commands, .. } => {
+            commands.iter().find_map(later_feature_of_subjects)
+        }
+        MetadataCommand::Part(part) => part.commands.iter().find_map(later_feature_of_subjects),
+        MetadataCommand::OnBehalf(request) => later_feature_of_subjects(&request.command),
+        _ => None,
     }
 }
 

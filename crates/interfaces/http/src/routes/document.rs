@@ -107,8 +107,8 @@ fn allow_new_fields(document: &mut Value) {
     }
 }
 
-/// openapi-python-client does not convert a header of the type "integer or null" to text, and the call fails. That type is
-/// released, so a reference narrows it. The generator prefers the reference.
+/// openapi-python-client does not convert a header of the type "integer or null" to text, and the call fails. A header is
+/// never null. Generated code can name the type of the reference, so that stays.
 fn narrow_numeric_headers(document: &mut Value) {
     document["components"]["schemas"]["HeaderNumber"] =
         json!({ "type": "integer", "format": "int32", "minimum": 0 });
@@ -122,6 +122,7 @@ fn narrow_numeric_headers(document: &mut Value) {
         .flatten();
     for parameter in parameters {
         if parameter["in"] == "header" && parameter["schema"]["format"] == "int32" {
+            parameter["schema"]["type"] = json!("integer");
             parameter["schema"]["allOf"] = json!([{ "$ref": "#/components/schemas/HeaderNumber" }]);
         }
     }

@@ -148,8 +148,6 @@ pub(crate) struct NoQuery {}
             "Key of the record. Records with the same key are published in the order of their due times"),
         ("Flotilla-Partition" = Option<u32>, Header, description =
             "Partition. By default it is selected by the key, or else by the message id, or else by the node"),
-        ("Flotilla-Header-*" = Option<String>, Header, description =
-            "Header of the record. Its name is the part after `Flotilla-Header-`"),
         ("Flotilla-Encoding" = Option<String>, Header, description =
             "With `percent`, the key, the message id and the names and values of `Flotilla-Header-*` are percent-encoded UTF-8. \
              Use it for text outside of ASCII"),

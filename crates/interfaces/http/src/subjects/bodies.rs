@@ -1,5 +1,6 @@
 //! Schemas as JSON.
 
+use flotilla_api_json::SchemaMetadataBody;
 use flotilla_client::internal::subjects::{
     IdentifiedSchema, SchemaReference, SchemaSource, SubjectVersion,
 };
@@ -7,6 +8,7 @@ use flotilla_types::SchemaType;
 use serde::{Deserialize, Serialize};
 
 use super::errors::{Number, RegistryError, required};
+use super::metadata::{self, MetadataField};
 use super::unsupported::{UnsupportedField, refuse_fields};
 use crate::extract::AtMost;
 
@@ -24,7 +26,7 @@ pub(super) struct SchemaRequest {
     id: Option<i32>,
     version: Option<i32>,
     pub(super) guid: Option<String>,
-    metadata: UnsupportedField,
+    metadata: MetadataField,
     #[serde(alias = "ruleset")]
     rule_set: UnsupportedField,
     schema_tags_to_add: UnsupportedField,
@@ -49,6 +51,8 @@ pub(super) struct SchemaBody {
     schema_type: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     references: Vec<ReferenceBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    metadata: Option<SchemaMetadataBody>,
     pub(super) schema: String,
 }
 
@@ -81,7 +85,6 @@ impl SchemaRequest {
 
     pub(super) fn into_source(self) -> Result<SchemaSource, RegistryError> {
         refuse_fields(&[
-            (&self.metadata, "metadata", "metadata"),
             (&self.rule_set, "ruleSet", "rule sets"),
             (&self.schema_tags_to_add, "schemaTagsToAdd", "tags"),
             (&self.schema_tags_to_remove, "schemaTagsToRemove", "tags"),
@@ -92,16 +95,19 @@ impl SchemaRequest {
                 SchemaType::parse(text).map_err(|error| invalid_schema(error.to_string()))?
             }
         };
-        let Some(text) = self.schema.filter(|text| !text.trim().is_empty()) else {
+        let metadata = metadata::read(self.metadata.as_deref())?;
+        let text = self.schema.filter(|text| !text.trim().is_empty());
+        if text.is_none() && metadata.is_none() {
             return Err(invalid_schema("Empty schema".to_owned()));
-        };
+        }
         let references = self
             .references
             .into_iter()
             .flat_map(|references| references.0);
         Ok(SchemaSource {
             schema_type: schema_type.as_str().to_owned(),
-            text,
+            text: text.unwrap_or_default(),
+            metadata,
             references: references
                 .map(ReferenceBody::into_message)
                 .collect::<Result<_, _>>()?,
@@ -146,6 +152,7 @@ impl SchemaBody {
             schema_type: Some(source.schema_type).filter(|name| name != SchemaType::Avro.as_str()),
             references: references.collect(),
             schema: source.text,
+            metadata: source.metadata.map(Into::into),
         })
     }
 
@@ -155,7 +162,8 @@ impl SchemaBody {
             .references
             .iter()
             .map(|reference| reference.name.len() + reference.subject.len());
-        self.schema.len() + references.sum::<usize>()
+        let metadata = self.metadata.as_ref().map_or(0, SchemaMetadataBody::bytes);
+        self.schema.len() + metadata + references.sum::<usize>()
     }
 }
 

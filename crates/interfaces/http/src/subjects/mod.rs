@@ -12,6 +12,7 @@ mod bodies;
 mod compatibility;
 mod errors;
 mod media_types;
+mod metadata;
 mod parameters;
 mod registration;
 mod schemas;
@@ -73,6 +74,10 @@ fn subject_paths() -> Vec<Path> {
             post(registration::look_up).delete(versions::delete_all),
         ),
         (
+            "/subjects/{subject}/metadata",
+            get(versions::latest_with_metadata),
+        ),
+        (
             "/subjects/{subject}/versions",
             get(versions::list).post(registration::register),
         ),
@@ -120,6 +125,8 @@ fn other_paths() -> Vec<Path> {
         ("/mode", mode.clone()),
         ("/mode/{subject}", mode),
         ("/contexts", get(list_contexts)),
+        ("/v1/metadata/id", get(metadata::cluster_id)),
+        ("/v1/metadata/version", get(metadata::version)),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! The parts of paths, and the query.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use axum::extract::FromRequestParts;
@@ -96,10 +97,9 @@ impl FromRequestParts<HttpState> for Parameters {
     ) -> Result<Self, RegistryError> {
         let InQuery(mut pairs) =
             InQuery::<Vec<(String, String)>>::from_request_parts(parts, state).await?;
-        pairs.retain(|(_, value)| !value.is_empty());
+        pairs.retain(|(name, value)| !value.is_empty() || name == "value");
         for (name, value) in &pairs {
             unsupported::refuse_parameter(name)?;
-            // With an id, the subject only selects the context.
             if name == "subject" {
                 without_context(value)?;
             }
@@ -145,6 +145,25 @@ impl Parameters {
         without_context(self.get("subjectPrefix").unwrap_or_default())
     }
 
+    /// The subject in which the client expects an id. A context alone is none.
+    pub(super) fn subject(&self) -> Option<SubjectName> {
+        SubjectName::parse(without_context(self.get("subject")?).ok()?).ok()
+    }
+
+    /// The pairs of the repeated parameters `key` and `value`.
+    pub(super) fn properties(&self) -> Result<BTreeMap<String, String>, Problem> {
+        let all = |name: &'static str| {
+            let pairs = self.0.iter().filter(move |(given, _)| given == name);
+            pairs.map(|(_, value)| value.clone())
+        };
+        if all("key").count() != all("value").count() || self.get("key").is_none() {
+            return Err(Problem::invalid(
+                "give the parameters key and value once for each property",
+            ));
+        }
+        Ok(all("key").zip(all("value")).collect())
+    }
+
     /// Whether the client asks for Protobuf as a descriptor.
     pub(super) fn is_serialized(&self) -> Result<bool, RegistryError> {
         match self.get("format") {
@@ -153,7 +172,7 @@ impl Parameters {
             Some(format) => Err(RegistryError::new(
                 Number::NotPermitted,
                 format!(
-                    "the format {format:?} is not supported: use serialized, or remove the parameter"
+                    "the format {format:?} is not supported: use serialized, or remove the parameter and read the references"
                 ),
             )),
         }

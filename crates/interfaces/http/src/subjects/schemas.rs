@@ -22,6 +22,9 @@ use crate::state::HttpState;
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ByIdBody {
+    /// Only with `subject`, if that has the schema.
+    #[serde(flatten)]
+    version: Option<SubjectVersionBody>,
     #[serde(flatten)]
     schema: SchemaBody,
     /// The highest id in the subjects that the caller may describe. Only with `fetchMaxId`.
@@ -93,13 +96,19 @@ pub(super) async fn by_id(
     InPath(id): InPath<String>,
     parameters: Parameters,
 ) -> Result<Json<ByIdBody>, RegistryError> {
-    let schema = read_schema(
-        &caller.client,
-        &id,
-        request_for(schema_id(&id)?),
-        &parameters,
-    )
-    .await?;
+    let request = GetRegisteredSchemaRequest {
+        subject: parameters.subject().map(|subject| subject.to_string()),
+        serialized: parameters.is_serialized()?,
+        ..request_for(schema_id(&id)?)
+    };
+    let found = read(&caller.client, &id, request).await?;
+    let versions = found.versions.into_iter();
+    let version = versions.max_by_key(|version| (!version.deleted, version.version));
+    let version = version.map(|version| SubjectVersionBody {
+        subject: version.subject,
+        version: version.version,
+    });
+    let schema = SchemaBody::new(found.schema)?;
     let mut max_id = None;
     if parameters.flag("fetchMaxId")? {
         let listed = subjects::list(&caller.client, "").await?.subjects;
@@ -111,6 +120,7 @@ pub(super) async fn by_id(
         subjects = Some(read_subjects(&caller.client, &id, &parameters).await?);
     }
     Ok(Json(ByIdBody {
+        version,
         schema,
         max_id,
         subjects,

@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use flotilla_api_json::SchemaMetadataBody;
 use flotilla_client::Client;
 use flotilla_client::internal::subjects::{
     ConfigureSubjectRequest, DescribeSubjectRequest, SubjectSettings, call,
@@ -11,6 +12,7 @@ use flotilla_types::{CompatibilityLevel, SubjectMode, SubjectName};
 use serde::{Deserialize, Serialize};
 
 use super::errors::{Number, RegistryError, required};
+use super::metadata::{self, MetadataField};
 use super::parameters::{DEFAULT_CONTEXT, Parameters, subject_name};
 use super::unsupported::{UnsupportedField, refusal, refuse_fields};
 use crate::extract::{Caller, InBody, InPath};
@@ -35,8 +37,8 @@ pub(super) struct ConfigRequest {
     alias_for_deks: UnsupportedField,
     compatibility_group: UnsupportedField,
     compatibility_policy: UnsupportedField,
-    default_metadata: UnsupportedField,
-    override_metadata: UnsupportedField,
+    default_metadata: MetadataField,
+    override_metadata: MetadataField,
     default_rule_set: UnsupportedField,
     override_rule_set: UnsupportedField,
     validate_fields: UnsupportedField,
@@ -49,15 +51,24 @@ pub(super) struct ConfigBody {
     compatibility_level: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     normalize: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    default_metadata: Option<SchemaMetadataBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    override_metadata: Option<SchemaMetadataBody>,
 }
 
 /// The settings that a request has changed.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct ChangeBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     compatibility: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     normalize: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    default_metadata: Option<SchemaMetadataBody>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    override_metadata: Option<SchemaMetadataBody>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -93,11 +104,12 @@ pub(super) async fn set_config(
     scope: Scope,
     InBody(body): InBody<ConfigRequest>,
 ) -> Result<Json<ChangeBody>, RegistryError> {
-    let change = body.into_change()?;
-    let set = SubjectSettings {
-        compatibility: change.compatibility.clone(),
-        mode: None,
-        normalize: change.normalize,
+    let set = body.into_settings()?;
+    let change = ChangeBody {
+        compatibility: set.compatibility.clone(),
+        normalize: set.normalize,
+        default_metadata: set.default_metadata.clone().map(Into::into),
+        override_metadata: set.override_metadata.clone().map(Into::into),
     };
     let request = ConfigureSubjectRequest {
         set: Some(set),
@@ -229,7 +241,11 @@ impl Scope {
 
 impl Settings {
     fn has_config(&self) -> bool {
-        self.own.compatibility.is_some() || self.own.normalize.is_some()
+        let own = &self.own;
+        own.compatibility.is_some()
+            || own.normalize.is_some()
+            || own.default_metadata.is_some()
+            || own.override_metadata.is_some()
     }
 
     fn into_config(self) -> Result<ConfigBody, RegistryError> {
@@ -237,12 +253,19 @@ impl Settings {
         Ok(ConfigBody {
             compatibility_level: required(self.own.compatibility.or(self.defaults.compatibility))?,
             normalize: self.own.normalize.or(inherited_normalize),
+            default_metadata: (self.own.default_metadata.or(self.defaults.default_metadata))
+                .map(Into::into),
+            override_metadata: (self
+                .own
+                .override_metadata
+                .or(self.defaults.override_metadata))
+            .map(Into::into),
         })
     }
 }
 
 impl ConfigRequest {
-    fn into_change(self) -> Result<ChangeBody, RegistryError> {
+    fn into_settings(self) -> Result<SubjectSettings, RegistryError> {
         refuse_fields(&[
             (&self.alias, "alias", "aliases"),
             (&self.alias_for_deks, "aliasForDeks", "aliases"),
@@ -256,8 +279,6 @@ impl ConfigRequest {
                 "compatibilityPolicy",
                 "compatibility policies",
             ),
-            (&self.default_metadata, "defaultMetadata", "metadata"),
-            (&self.override_metadata, "overrideMetadata", "metadata"),
             (&self.default_rule_set, "defaultRuleSet", "rule sets"),
             (&self.override_rule_set, "overrideRuleSet", "rule sets"),
             (
@@ -271,16 +292,20 @@ impl ConfigRequest {
             return Err(refusal("invalid schemas", "validateNewSchemas"));
         }
         let level = self.compatibility.or(self.compatibility_level);
-        if level.is_none() && self.normalize.is_none() {
-            let message = "the request changes nothing: set compatibility or normalize";
-            return Err(RegistryError::new(Number::InvalidCompatibility, message));
-        }
         let level = level.as_deref().map(CompatibilityLevel::parse).transpose();
         let level =
             level.map_err(|_| RegistryError::new(Number::InvalidCompatibility, INVALID_LEVEL))?;
-        Ok(ChangeBody {
+        let settings = SubjectSettings {
             compatibility: level.map(|level| level.to_string()),
+            mode: None,
             normalize: self.normalize,
-        })
+            default_metadata: metadata::read(self.default_metadata.as_deref())?,
+            override_metadata: metadata::read(self.override_metadata.as_deref())?,
+        };
+        if settings == SubjectSettings::default() {
+            let message = "the request changes nothing: set compatibility, normalize, defaultMetadata or overrideMetadata";
+            return Err(RegistryError::new(Number::InvalidCompatibility, message));
+        }
+        Ok(settings)
     }
 }

@@ -19,7 +19,6 @@ pub(super) async fn route_not_found(request: Request) -> Problem {
         ["contexts", ..] => Some("contexts"),
         ["dek-registry", ..] => Some("encryption keys"),
         ["exporters", ..] => Some("exporters"),
-        ["subjects", _, "metadata"] => Some("metadata"),
         ["catalog", ..] | ["subjects", _, "versions", _, "tags"] => Some("tags"),
         _ => None,
     };

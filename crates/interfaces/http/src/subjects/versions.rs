@@ -67,6 +67,24 @@ pub(super) async fn describe(
     Ok(Json(VersionBody::new(found.version, found.schema)?))
 }
 
+pub(super) async fn latest_with_metadata(
+    Caller(caller): Caller,
+    InPath(subject): InPath<String>,
+    parameters: Parameters,
+) -> Result<Json<VersionBody>, RegistryError> {
+    let subject = subject_name(&subject)?;
+    let request = GetSubjectVersionRequest {
+        subject: subject.to_string(),
+        version: None,
+        include_deleted: parameters.flag("deleted")?,
+        serialized: parameters.is_serialized()?,
+        properties: parameters.properties()?,
+    };
+    let found = call(&caller.client, request).await;
+    let found = found.map_err(|error| RegistryError::about(error, &subject, Version::Latest))?;
+    Ok(Json(VersionBody::new(found.version, found.schema)?))
+}
+
 pub(super) async fn text(
     Caller(caller): Caller,
     InPath(path): InPath<VersionPath>,
@@ -129,6 +147,7 @@ async fn read(
         version: version.number(),
         include_deleted: deleted != Deleted::Excluded,
         serialized: parameters.is_serialized()?,
+        ..GetSubjectVersionRequest::default()
     };
     let found = call(client, request).await;
     found.map_err(|error| RegistryError::about(error, &subject, version))

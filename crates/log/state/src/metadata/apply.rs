@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use flotilla_config::{SchemaValidation, TopicConfig};
+use flotilla_config::{SchemaValidation, TopicConfig, TopicSubjects};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use flotilla_types::{
     FoundingId, Lineage, NodeAddresses, NodeId, ProducerId, RaftGroupId, Timestamp, TopicId,
@@ -253,6 +253,7 @@ impl MetadataState {
             partitions_added_at: Vec::new(),
             schemas: Vec::new(),
             validation: SchemaValidation::default(),
+            subjects: TopicSubjects::default(),
             is_internal,
         };
         topic.configure(config, &[], self.format_level)?;

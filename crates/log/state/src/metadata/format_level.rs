@@ -17,6 +17,7 @@ use crate::limits::NODE_REPLICAS_MAX;
 /// | 3 | the writers of the archive, retired clusters, restored topics that stay in the archive, points as patches, the order of offset commits, the topic IDs and senders of scheduled messages, more than 4,000 replicas on a node, the level of the founding release, the schema registry, validation by it, rules for subjects |
 /// | 4 | shared segments, table rows and idle expiry of partitions, more than 500,000 message IDs, snapshots inside an interval, the deletion of idle groups by name, more than 100 versions of the schema of a topic |
 /// | 4, queues | saved leases, deferrals, started retries, early takeovers, `max_in_flight`, `save_expiring_unused`, `WatchQueue`, further settings of share groups, the times at which a topic got more partitions |
+/// | 4, registry | metadata of schemas and settings, `key_subjects` and `value_subjects`, restores of the subjects that records name, restores without subjects |
 /// | 4, archive | absent nodes in placements, takeovers at the end of a restore, reports of promotions, topics that are closed for their deletion |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FormatLevel(u32);

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_config::{SchemaValidation, TopicConfig};
+use flotilla_config::{SchemaValidation, TopicConfig, TopicSubjects};
 use flotilla_types::limits::TOPIC_PARTITIONS_MAX;
 use flotilla_types::{
     FoundingId, Incarnation, NodeAddresses, NodeId, ProducerId, RaftGroupId, Timestamp, TopicId,
@@ -162,6 +162,9 @@ struct TopicImage {
     /// `None` if there are none. From format level 4 on.
     #[n(16)]
     partitions_added_at_ms: Option<Vec<i64>>,
+    /// `None` if there are none. From format level 4 on.
+    #[n(17)]
+    subjects: Option<Vec<(String, String)>>,
 }
 
 #[derive(Encode, Decode)]
@@ -408,6 +411,7 @@ fn topic_image(topic: &Topic) -> TopicImage {
         explicit_defaults: Some(topic.explicit_defaults.clone()).filter(|keys| !keys.is_empty()),
         kafka_settings: Some(topic.kafka_settings.clone()).filter(|all| !all.is_empty()),
         validation: (topic.validation.is_on()).then(|| Vec::from_iter(topic.validation.entries())),
+        subjects: (!topic.subjects.is_empty()).then(|| Vec::from_iter(topic.subjects.entries())),
         partitions_added_at_ms: (!topic.partitions_added_at.is_empty()).then(|| {
             let times = topic.partitions_added_at.iter();
             times.map(|at| at.as_millis()).collect()
@@ -461,8 +465,12 @@ fn decode_topic(image: TopicImage) -> Result<Topic, DecodeError> {
     let validation = SchemaValidation::default()
         .changed(&image.validation.unwrap_or_default(), &[])
         .map_err(|_| contradiction("invalid validation of a topic"))?;
+    let subjects = TopicSubjects::default()
+        .changed(&image.subjects.unwrap_or_default(), &[])
+        .map_err(|_| contradiction("invalid subjects of a topic"))?;
     Ok(Topic {
         validation,
+        subjects,
         id: TopicId::new(image.id),
         name,
         config,

@@ -70,9 +70,9 @@ pub use restore::{
 pub use staging::TransactionPart;
 pub use state::MetadataState;
 pub use subjects::{
-    Deletion, Import, NewSchema, RegisteredSchema, Registration, SchemaDigest, SchemaReference,
-    SettingsChange, Subject, SubjectCommand, SubjectRejection, SubjectSettings, SubjectTable,
-    SubjectVersion,
+    Deletion, Import, NewSchema, RegisteredSchema, Registration, SchemaDigest, SchemaMetadata,
+    SchemaReference, SettingsChange, Subject, SubjectCommand, SubjectRejection, SubjectSettings,
+    SubjectTable, SubjectVersion,
 };
 pub use topic::{Partition, Predecessor, SchemaVersion, Topic};
 pub use work::{Work, WorkCommand, WorkId, WorkKind, WorkOwner, WorkTable};

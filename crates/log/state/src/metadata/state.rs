@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_config::ValidationLevel;
 use flotilla_types::{
     FoundingId, GroupId, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId, SubjectName,
     TopicId, TopicName, partition_of_key,
@@ -174,15 +173,27 @@ impl MetadataState {
             || rules.any(|rule| rule.resource().kind() == ResourceKind::Subject)
     }
 
-    /// The topic that checks its keys or its values with this subject.
+    /// Whether it has something of the registry that needs format level 4.
+    pub fn uses_later_subjects(&self) -> bool {
+        self.subjects.has_metadata() || self.topics().any(|topic| !topic.subjects.is_empty())
+    }
+
+    /// The topic to which this subject belongs, if it checks its keys or its values with it.
     pub fn topic_validating_with(&self, subject: &SubjectName) -> Option<&Topic> {
-        let topic = self.topic_named(&subject.topic()?)?;
-        let level = if *subject == SubjectName::of_keys(&topic.name) {
-            topic.validation.key
-        } else {
-            topic.validation.value
-        };
-        (level != ValidationLevel::None).then_some(topic)
+        let topic = self.topic_named(&subject.owning_topic()?)?;
+        topic.validates_with(subject).then_some(topic)
+    }
+
+    /// The topics that have this subject by name in `key_subjects` or `value_subjects`.
+    pub fn topics_listing<'a>(
+        &'a self,
+        subject: &'a SubjectName,
+    ) -> impl Iterator<Item = &'a Topic> {
+        let ids = self
+            .topics
+            .summaries()
+            .filter_map(|part| part.listing.get(subject));
+        ids.flatten().filter_map(|id| self.topic(*id))
     }
 
     /// By id. Those that were removed are among them.

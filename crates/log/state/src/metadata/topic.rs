@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_config::{
-    KafkaSetting, LocalRetention, SchemaValidation, TopicConfig, TopicConfigError, ValidationLevel,
+    KafkaSetting, LocalRetention, SchemaValidation, TopicConfig, TopicConfigError, TopicSubjects,
+    ValidationLevel,
 };
 use flotilla_types::{
-    NodeId, PartitionIndex, Principal, RaftGroupId, Timestamp, TopicId, TopicName,
+    NodeId, PartitionIndex, Principal, RaftGroupId, SubjectName, Timestamp, TopicId, TopicName,
 };
 use minicbor::{Decode, Encode};
 
@@ -37,6 +38,8 @@ pub struct Topic {
     pub schemas: Vec<SchemaVersion>,
     /// What is checked against the schema registry. From format level 3 on.
     pub validation: SchemaValidation,
+    /// The subjects of its keys and values. From format level 4 on.
+    pub subjects: TopicSubjects,
     /// The nodes keep their own records in it. Lists, patterns and exports leave it out.
     pub is_internal: bool,
     /// The principal that created it, without scopes and claims. This is recorded from format level 2 on, and not for
@@ -85,6 +88,8 @@ impl Topic {
     pub const KAFKA_SETTINGS_LEVEL: FormatLevel = FormatLevel::new(2);
     /// From this format level on, a schema can have more than 100 versions.
     pub const MANY_SCHEMAS_LEVEL: FormatLevel = FormatLevel::new(4);
+    /// From this format level on, a topic has [`Self::subjects`], and a restore brings subjects that are named after records.
+    pub const SUBJECTS_LEVEL: FormatLevel = FormatLevel::new(4);
 
     /// The limit is applied with the commands, so all nodes must have the same.
     pub fn schema_versions_max(level: FormatLevel) -> usize {
@@ -133,7 +138,16 @@ impl Topic {
     pub fn optional_settings(&self) -> BTreeMap<String, String> {
         let mut settings = LocalRetention::entries(&self.kafka_settings);
         settings.extend(self.validation.entries());
+        settings.extend(self.subjects.entries());
         settings
+    }
+
+    /// Whether it checks its keys or its values with this subject.
+    pub fn validates_with(&self, subject: &SubjectName) -> bool {
+        let checks_keys = self.validation.key != ValidationLevel::None;
+        let checks_values = self.validation.value != ValidationLevel::None;
+        (checks_keys && self.subjects.of_keys(&self.name).contains(subject))
+            || (checks_values && self.subjects.of_values(&self.name).contains(subject))
     }
 
     /// The keys of `config` that were set and not reset since.
@@ -162,7 +176,8 @@ impl Topic {
         };
         let is_in_config = |key: &str| {
             let is_validation = level >= SubjectCommand::LEVEL && SchemaValidation::is_key(key);
-            !is_kafkas(key) && !is_validation
+            let is_subjects = level >= Self::SUBJECTS_LEVEL && TopicSubjects::is_key(key);
+            !is_kafkas(key) && !is_validation && !is_subjects
         };
         for key in unset.iter().filter(|key| is_in_config(key)) {
             let default = defaults.iter().find(|(name, _)| name == key);
@@ -180,6 +195,8 @@ impl Topic {
         }
         let validation = self.validation.changed(set, unset)?;
         self.check_validation(validation)?;
+        let subjects = self.subjects.changed(set, unset)?;
+        subjects.check(&self.name)?;
         let is_explicit = |key: &&str| {
             let stays =
                 self.explicit_defaults.contains(*key) && !unset.iter().any(|one| one == key);
@@ -192,7 +209,9 @@ impl Topic {
         let is_changed = config != self.config
             || explicit != self.explicit_defaults
             || kafka_settings != self.kafka_settings
-            || validation != self.validation;
+            || validation != self.validation
+            || subjects != self.subjects;
+        self.subjects = subjects;
         self.validation = validation;
         self.kafka_settings = kafka_settings;
         (self.config, self.explicit_defaults) = (config, explicit);
@@ -359,6 +378,7 @@ mod tests {
             partitions: Vec::new(),
             schemas: Vec::new(),
             validation: SchemaValidation::default(),
+            subjects: TopicSubjects::default(),
             is_internal: false,
             creator: None,
             predecessors: Vec::new(),

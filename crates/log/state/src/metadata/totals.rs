@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_types::NodeId;
+use flotilla_types::{NodeId, SubjectName, TopicId};
 
 use super::{MetadataState, Partition, Topic};
 use crate::shared_map::Summary;
@@ -14,6 +14,8 @@ pub(super) struct Totals {
     pub(super) preferred_leaders: BTreeMap<NodeId, u64>,
     /// The size of all schema versions.
     pub(super) schema_bytes: usize,
+    /// The topics whose settings list a subject. Only the summaries of chunks have them.
+    pub(super) listing: BTreeMap<SubjectName, Vec<TopicId>>,
 }
 
 impl MetadataState {
@@ -64,6 +66,9 @@ impl Summary<Topic> for Totals {
     fn add(&mut self, topic: &Topic) {
         self.add_placements(&topic.partitions);
         self.schema_bytes += topic.schema_bytes();
+        for name in topic.subjects.names() {
+            self.listing.entry(name.clone()).or_default().push(topic.id);
+        }
     }
 }
 

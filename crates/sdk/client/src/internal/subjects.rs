@@ -8,7 +8,8 @@ pub use flotilla_protocol::v1::{
     GetSubjectVersionRequest, GetSubjectVersionResponse, IdentifiedSchema,
     ImportSubjectVersionRequest, ImportSubjectVersionResponse, ListSubjectsRequest,
     ListSubjectsResponse, RegisterSubjectVersionRequest, RegisterSubjectVersionResponse,
-    SchemaDependency, SchemaReference, SchemaSource, Subject, SubjectSettings, SubjectVersion,
+    SchemaDependency, SchemaMetadata, SchemaReference, SchemaSource, SchemaTags, Subject,
+    SubjectSettings, SubjectVersion,
 };
 use flotilla_protocol::{Rpc, WireMessage};
 pub use flotilla_types::{
@@ -47,13 +48,18 @@ pub async fn delete(
 
 /// Reads all pages of the subjects whose names begin with `prefix`.
 pub async fn list(client: &Client, prefix: &str) -> Result<ListSubjectsResponse, ClientError> {
+    list_for(&client.admin(), prefix).await
+}
+
+/// The same as [`list`].
+pub async fn list_for(admin: &Admin, prefix: &str) -> Result<ListSubjectsResponse, ClientError> {
     let mut all = ListSubjectsResponse::default();
     loop {
         let request = ListSubjectsRequest {
             prefix: prefix.to_owned(),
             page_token: all.next_page_token,
         };
-        let page = call(client, request).await?;
+        let page = admin.core().call(Repeat::ReadOnly, request).await?;
         all.subjects.extend(page.subjects);
         all.defaults = page.defaults;
         all.next_page_token = page.next_page_token;

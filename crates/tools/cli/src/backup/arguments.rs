@@ -62,6 +62,9 @@ pub struct RestoreArgs {
     /// Set retention_ms=-1 on the topics, so that the records of an old backup are not deleted for their age
     #[arg(long)]
     pub(super) keep_expired: bool,
+    /// Restore only the records, without validation. If their ids have other schemas in this cluster, they are decoded with those
+    #[arg(long, requires = "topics")]
+    pub(super) without_subjects: bool,
     /// Load the records of tiered topics onto the disks, although the archive of the cluster has them
     #[arg(long, requires = "topics")]
     pub(super) load: bool,

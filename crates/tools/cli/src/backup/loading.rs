@@ -1,7 +1,8 @@
 //! Sends the records and images of a recovery point to a cluster, and shows the progress.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flotilla_archive::{
@@ -14,6 +15,7 @@ use flotilla_client::internal::backups::{
 use futures::future::BoxFuture;
 use tokio::time::sleep;
 
+use super::named_schemas::SearchedSchemas;
 use super::progress::Progress;
 use super::selection::Chosen;
 use crate::error::CommandError;
@@ -25,6 +27,9 @@ pub(super) struct Target<'a> {
     pub(super) backups: &'a Backups,
     pub(super) restore_id: u64,
     pub(super) begun: BeginRestoreResponse,
+    absent_schemas: Arc<SearchedSchemas>,
+    /// Those of them that the cluster has been told of.
+    reported_schemas: tokio::sync::Mutex<BTreeSet<u32>>,
 }
 
 /// Without a target, it only verifies.
@@ -81,17 +86,22 @@ impl flotilla_archive::Target for Loader<'_, '_> {
     fn load<'a>(
         &'a self,
         topic: &'a SavedTopic,
-        request: LoadPartitionRequest,
+        mut request: LoadPartitionRequest,
     ) -> BoxFuture<'a, Result<u64, CommandError>> {
         Box::pin(async move {
             let Some(target) = self.target else {
                 return Ok(0);
             };
             let operation = format!("restore partition {}/{}", topic.name, request.partition);
+            request.schema_ids = target.unreported_schemas(&request).await;
             let response = target.backups.call(&request).await;
-            Ok(response
-                .map_err(CommandError::cluster(operation))?
-                .end_offset)
+            let response = response.map_err(CommandError::cluster(operation))?;
+            target
+                .reported_schemas
+                .lock()
+                .await
+                .extend(request.schema_ids);
+            Ok(response.end_offset)
         })
     }
 
@@ -118,7 +128,39 @@ impl flotilla_archive::Target for Loader<'_, '_> {
     }
 }
 
-impl Target<'_> {
+impl<'a> Target<'a> {
+    pub(super) fn new(backups: &'a Backups, restore_id: u64, begun: BeginRestoreResponse) -> Self {
+        let absent = begun
+            .absent_schemas
+            .iter()
+            .map(|(id, guid)| (*id, guid.as_str()));
+        Self {
+            backups,
+            restore_id,
+            absent_schemas: Arc::new(SearchedSchemas::new(absent)),
+            reported_schemas: tokio::sync::Mutex::default(),
+            begun,
+        }
+    }
+
+    async fn unreported_schemas(&self, request: &LoadPartitionRequest) -> Vec<u32> {
+        if self.absent_schemas.is_empty() || request.batches.is_empty() {
+            return Vec::new();
+        }
+        let searched = Arc::clone(&self.absent_schemas);
+        let batches = request
+            .batches
+            .iter()
+            .map(|stored| stored.batch.clone())
+            .collect();
+        let found = tokio::task::spawn_blocking(move || searched.in_batches(batches)).await;
+        let found = found.expect("invariant: reading batches does not panic");
+        found
+            .difference(&*self.reported_schemas.lock().await)
+            .copied()
+            .collect()
+    }
+
     /// Whether the records of a topic stay in the archive of the cluster.
     pub(super) fn leaves_archived(&self, topic: &Chosen<'_>) -> bool {
         // A node of release 0.2.0 names no topics.

@@ -5,6 +5,7 @@ mod arguments;
 mod format_1;
 pub(crate) mod listing;
 mod loading;
+mod named_schemas;
 mod progress;
 mod restore;
 mod save;

@@ -231,7 +231,12 @@ fn resume_key(store: &ArchiveStore, args: &RestoreArgs) -> u64 {
     );
     let options = (args.replication_factor, args.keep_expired, args.load);
     let damage = if args.skip_damaged { " skipped" } else { "" };
-    crc32c::crc32c(format!("{store} {selection:?} {options:?}{damage}").as_bytes()).into()
+    let subjects = if args.without_subjects {
+        " without subjects"
+    } else {
+        ""
+    };
+    crc32c::crc32c(format!("{store} {selection:?} {options:?}{damage}{subjects}").as_bytes()).into()
 }
 
 /// Whether two names of archives mean the same one.
@@ -434,11 +439,7 @@ impl Restore<'_> {
                 .retain(|topic| scope == RestoreScope::Cluster || !topic.saved.is_internal);
             match backups.call(&self.request(scope)).await {
                 Ok(begun) => {
-                    return Ok(Target {
-                        backups,
-                        restore_id: self.id,
-                        begun,
-                    });
+                    return Ok(Target::new(backups, self.id, begun));
                 }
                 Err(error)
                     if error.code() == ErrorCode::VersionConflict
@@ -477,6 +478,8 @@ impl Restore<'_> {
             topics: topics.collect(),
             replication_factor: self.args.replication_factor,
             keeps_expired: self.args.keep_expired,
+            leaves_subjects: self.args.without_subjects,
+            reports_schemas: true,
             point_number: self.point.number,
             point_id: self.point.id,
             takes_over: self.args.take_over,

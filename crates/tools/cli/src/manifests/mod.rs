@@ -14,6 +14,8 @@ mod plan;
 mod quotas;
 mod section;
 mod settings;
+mod subject_changes;
+mod subjects;
 mod subscriptions;
 mod topics_file;
 
@@ -21,7 +23,9 @@ use std::borrow::Borrow;
 use std::io::Read;
 
 use flotilla_client::admin::WorkChange;
-use flotilla_client::{Admin, ApplyOptions, ClientError, ErrorCode, Manifest, TopicChangeKind};
+use flotilla_client::{
+    Admin, ApplyOptions, Client, ClientError, ErrorCode, Manifest, TopicChangeKind,
+};
 use flotilla_types::ClusterId;
 
 use crate::context::Context;
@@ -29,8 +33,9 @@ use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::source::Source;
-use crate::{Exit, Output, later_settings};
+use crate::{Exit, GlobalOptions, Output, later_settings};
 use plan::{Changes, Counts};
+use subject_changes::SubjectChanges;
 use topics_file::{FileContext, TopicsFile};
 
 pub use node::read_yaml;
@@ -52,11 +57,15 @@ pub(crate) async fn apply(args: ApplyArgs, context: Context<'_>) -> Result<Exit,
     let format = global.output;
     let mut file = read(&args.file, input, format, output).await?;
     let admin = global.admin().await?;
+    let registry = connect_for_subjects(&file, global).await?;
     let preview = ApplyOptions {
         if_etag: args.if_etag.clone(),
         ..dry_run_options(&file, args.prune)
     };
-    let plan = request_change(&mut file, &preview, &args.file, &admin, output).await?;
+    let mut plan = request_change(&mut file, &preview, &args.file, &admin, output).await?;
+    if let Some(client) = &registry {
+        plan.subjects = subject_changes::plan(&file.subjects, client, output).await?;
+    }
     if args.dry_run || !Counts::of(&plan).has_changes() {
         show(&plan, !args.dry_run, format, output)?;
         return Ok(Exit::Done);
@@ -81,12 +90,23 @@ pub(crate) async fn apply(args: ApplyArgs, context: Context<'_>) -> Result<Exit,
             return Ok(Exit::Failed);
         }
     }
+    // A topic that validates needs its subjects from its first record on.
+    if let Some(client) = &registry {
+        subject_changes::apply(&plan.subjects, client).await?;
+    }
     let change = ApplyOptions {
         dry_run: false,
         if_etag: Some(plan.manifest.etag),
         ..preview
     };
-    let applied = request_change(&mut file, &change, &args.file, &admin, output).await?;
+    let applied = request_change(&mut file, &change, &args.file, &admin, output).await;
+    if applied.is_err() && !plan.subjects.changes.is_empty() {
+        output.note("the subjects are changed, and the same command continues with the rest");
+    }
+    let applied = Changes {
+        subjects: plan.subjects,
+        ..applied?
+    };
     match format {
         OutputFormat::Table => plan::print_done(&applied, output)?,
         OutputFormat::Json => output.json(&plan::to_json(&applied, true))?,
@@ -104,7 +124,10 @@ pub(crate) async fn diff(args: DiffArgs, context: Context<'_>) -> Result<Exit, C
     let mut file = read(&args.file, input, global.output, output).await?;
     let admin = global.admin().await?;
     let preview = dry_run_options(&file, args.prune);
-    let plan = request_change(&mut file, &preview, &args.file, &admin, output).await?;
+    let mut plan = request_change(&mut file, &preview, &args.file, &admin, output).await?;
+    if let Some(client) = connect_for_subjects(&file, global).await? {
+        plan.subjects = subject_changes::plan(&file.subjects, &client, output).await?;
+    }
     show(&plan, false, global.output, output)?;
     Ok(if args.exit_code && Counts::of(&plan).has_changes() {
         Exit::Different
@@ -148,6 +171,17 @@ pub(crate) async fn export(args: ExportArgs, context: Context<'_>) -> Result<Exi
     Ok(Exit::Done)
 }
 
+/// `None` if the file has no subjects.
+async fn connect_for_subjects(
+    file: &TopicsFile,
+    global: &GlobalOptions,
+) -> Result<Option<Client>, CommandError> {
+    if file.subjects.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(global.connect().await?))
+}
+
 /// Options for a dry run.
 fn dry_run_options(file: &TopicsFile, prune: bool) -> ApplyOptions {
     ApplyOptions {
@@ -175,6 +209,13 @@ pub(crate) async fn validate(
     match global.output {
         OutputFormat::Table => {
             output.line(format_args!("{}: {contents} are valid", args.file))?;
+            if file
+                .subjects
+                .iter()
+                .any(|subject| !subject.source.references.is_empty())
+            {
+                output.note("not checked: the schemas of subjects with references");
+            }
             output.note(
                 "not checked: compatibility with existing schemas, and the number of nodes; \
                      `diff` checks them in the cluster",
@@ -193,6 +234,7 @@ pub(crate) async fn validate(
                 "subscriptions": subscriptions.collect::<Vec<_>>(),
                 "connectors": connectors.collect::<Vec<_>>(),
                 "quotas": file.quotas.iter().flatten().map(|quota| &quota.principal).collect::<Vec<_>>(),
+                "subjects": file.subjects.iter().map(|subject| subject.name.as_str()).collect::<Vec<_>>(),
                 "not_checked": ["schema_compatibility", "placement"],
             }))?;
         }
@@ -266,7 +308,11 @@ async fn send(
 ) -> Result<Changes, ClientError> {
     let applied = admin.apply_manifest_with_quotas(&file.manifest, file.quotas.as_deref(), options);
     let (manifest, quotas) = applied.await?;
-    Ok(Changes { manifest, quotas })
+    Ok(Changes {
+        manifest,
+        quotas,
+        subjects: SubjectChanges::default(),
+    })
 }
 
 fn show(

@@ -6,6 +6,7 @@ use flotilla_client::admin::{QuotaChanges, WorkChange};
 use flotilla_client::{Admin, AppliedManifest, FieldChange, TopicChange, TopicChangeKind};
 use serde_json::{Value, json};
 
+use super::subject_changes::SubjectChanges;
 use crate::error::CommandError;
 use crate::output::one_line;
 use crate::{Output, factor_warning, order_warning};
@@ -14,9 +15,10 @@ use crate::{Output, factor_warning, order_warning};
 pub(super) struct Changes {
     pub(super) manifest: AppliedManifest,
     pub(super) quotas: QuotaChanges,
+    pub(super) subjects: SubjectChanges,
 }
 
-/// The number of topics, subscriptions, connectors and quotas for each kind of change.
+/// The number of topics, subscriptions, connectors, quotas and subjects for each kind of change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counts {
     pub(super) created: usize,
@@ -34,6 +36,7 @@ impl Counts {
             let work = subscriptions.chain(&applied.connector_changes);
             let kinds = topics.chain(work.map(|change| change.kind));
             let kinds = kinds.chain(quotas.changes.iter().map(|change| change.kind));
+            let kinds = kinds.chain(changes.subjects.changes.iter().map(|change| change.kind));
             kinds.filter(|found| *found == kind).count()
         };
         Self {
@@ -43,7 +46,8 @@ impl Counts {
             unchanged: applied.unchanged as usize
                 + applied.unchanged_subscriptions as usize
                 + applied.unchanged_connectors as usize
-                + quotas.unchanged as usize,
+                + quotas.unchanged as usize
+                + changes.subjects.unchanged,
         }
     }
 
@@ -54,6 +58,10 @@ impl Counts {
 
 /// Prints the planned changes.
 pub(super) fn print(all: &Changes, output: &mut Output) -> Result<(), CommandError> {
+    for change in &all.subjects.changes {
+        let name = format_args!("subject {}", change.subject.name);
+        print_change(change.kind, name, &change.fields, output)?;
+    }
     let plan = &all.manifest;
     for change in &plan.changes {
         print_change(change.kind, &change.topic, &change.fields, output)?;
@@ -166,6 +174,13 @@ pub(super) fn to_json(all: &Changes, is_applied: bool) -> Value {
             "fields": fields_json(&change.fields),
         })
     });
+    let subjects = all.subjects.changes.iter().map(|change| {
+        json!({
+            "subject": change.subject.name.as_str(),
+            "kind": kind_text(change.kind),
+            "fields": fields_json(&change.fields),
+        })
+    });
     let changes: Vec<_> = plan.changes.iter().map(change_json).collect();
     let subscriptions = work_json("subscription", &plan.subscription_changes);
     let connectors = work_json("connector", &plan.connector_changes);
@@ -176,6 +191,7 @@ pub(super) fn to_json(all: &Changes, is_applied: bool) -> Value {
         "subscription_changes": subscriptions,
         "connector_changes": connectors,
         "quota_changes": quotas.collect::<Vec<_>>(),
+        "subject_changes": subjects.collect::<Vec<_>>(),
         "created": counts.created,
         "updated": counts.updated,
         "deleted": counts.deleted,
@@ -279,7 +295,11 @@ mod tests {
             unchanged_connectors: 0,
         };
         let quotas = QuotaChanges::default();
-        Changes { manifest, quotas }
+        Changes {
+            manifest,
+            quotas,
+            subjects: SubjectChanges::default(),
+        }
     }
 
     #[test]

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use flotilla_config::topic_spelling::{exact_key, exact_value, own_keys};
-use flotilla_config::{KafkaEffect, KafkaSetting, TopicConfig, TopicProfile, optional_settings};
+use flotilla_config::{
+    KafkaEffect, KafkaSetting, TopicConfig, TopicProfile, TopicSubjects,
+    advice_for_confluent_setting, optional_settings,
+};
 
 use super::diagnostics::{Diagnostics, Position};
-use super::node::{Key, Node};
+use super::node::{Key, Node, Value};
 use super::section::{Section, add_unknown, found};
 
 const PROFILE: &str = "profile";
@@ -50,6 +53,12 @@ impl Settings {
             let Some(own_key) = own_key(&key.name) else {
                 match KafkaSetting::named(&key.name) {
                     Some(setting) => report_kafka_setting(setting, &key, diagnostics),
+                    None if let Some(advice) = advice_for_confluent_setting(&key.name) => {
+                        diagnostics.add(
+                            key.position,
+                            format_args!("unknown key {}: {advice}", key.name),
+                        );
+                    }
                     None => add_unknown(&key, all_known.iter().copied(), diagnostics),
                 }
                 continue;
@@ -140,7 +149,14 @@ fn read_value(
     diagnostics: &mut Diagnostics,
 ) -> Option<String> {
     let name = &key.name;
-    let Some(written) = node.to_scalar() else {
+    let scalar = match &node.value {
+        Value::List(items) if TopicSubjects::is_key(own_key) => {
+            let names: Option<Vec<_>> = items.iter().map(Node::as_text).collect();
+            names.map(|names| names.join(","))
+        }
+        _ => node.to_scalar(),
+    };
+    let Some(written) = scalar else {
         let message = format!("{name} must be a single value, not {}", node.kind());
         diagnostics.add(key.position, message);
         return None;

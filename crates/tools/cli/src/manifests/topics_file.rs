@@ -11,13 +11,14 @@
 //! subscriptions: [] # optional: see `subscriptions`
 //! connectors: [] # optional: see `connectors`
 //! quotas: [] # optional: see `quotas`
+//! subjects: [] # optional: see `subjects`
 //! ```
 //!
 //! The order of precedence of a setting is: the topic, its profile, the defaults, the profile of the defaults. All
 //! errors are found in one pass and reported with their positions.
 
 use std::ops::RangeInclusive;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use flotilla_client::admin::Quota;
 use flotilla_client::{Manifest, TopicName, TopicSpec};
@@ -31,6 +32,7 @@ use super::list::{self, Named};
 use super::node::{Node, Value};
 use super::section::Section;
 use super::settings::Settings;
+use super::subjects::{self, DeclaredSubject};
 use super::{connectors, quotas, subscriptions};
 use crate::error::CommandError;
 use crate::notation::{Variables, expand_home};
@@ -44,6 +46,7 @@ const TOPICS: &str = "topics";
 const SUBSCRIPTIONS: &str = "subscriptions";
 pub(super) const CONNECTORS: &str = "connectors";
 const QUOTAS: &str = "quotas";
+const SUBJECTS: &str = "subjects";
 const NAME: &str = "name";
 const PARTITIONS: &str = "partitions";
 const REPLICATION_FACTOR: &str = "replication_factor";
@@ -51,7 +54,15 @@ const DESCRIPTION: &str = "description";
 const SCHEMA: &str = "schema";
 const SCHEMA_FILE: &str = "schema_file";
 
-const FILE_KEYS: [&str; 6] = [CLUSTER, DEFAULTS, TOPICS, SUBSCRIPTIONS, CONNECTORS, QUOTAS];
+const FILE_KEYS: [&str; 7] = [
+    CLUSTER,
+    DEFAULTS,
+    TOPICS,
+    SUBSCRIPTIONS,
+    CONNECTORS,
+    QUOTAS,
+    SUBJECTS,
+];
 const DEFAULTS_KEYS: [&str; 2] = [PARTITIONS, REPLICATION_FACTOR];
 const TOPIC_KEYS: [&str; 6] = [
     DESCRIPTION,
@@ -65,12 +76,14 @@ const PARTITIONS_RANGE: RangeInclusive<u32> = 1..=TOPIC_PARTITIONS_MAX;
 const REPLICATION_RANGE: RangeInclusive<u32> = 1..=REPLICATION_FACTOR_MAX;
 
 /// The content of a topics file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct TopicsFile {
     /// The only cluster that accepts the file.
     pub(super) cluster: Option<ClusterId>,
     pub(super) manifest: Manifest,
     pub(super) quotas: Option<Vec<Quota>>,
+    /// Each comes after those that it refers to.
+    pub(super) subjects: Vec<DeclaredSubject>,
     /// Properties of connectors that have no effect, and doubtful numbers in schemas, with their positions.
     pub(super) warnings: Vec<String>,
 }
@@ -107,6 +120,14 @@ impl TopicsFile {
     }
 }
 
+impl FileContext<'_> {
+    /// The text of a file that the topics file names.
+    pub(super) fn read(&self, path: &str) -> Result<String, String> {
+        let path = expand_home(path, self.variables).map_err(|error| error.to_string())?;
+        source::read_file(&self.directory.join(path)).map_err(|error| error.message())
+    }
+}
+
 fn read_file(
     mut node: Node,
     context: &FileContext<'_>,
@@ -129,6 +150,9 @@ fn read_file(
     let connectors = connectors.map(|node| connectors::read(node, context.variables, diagnostics));
     let quotas = section.take(QUOTAS, diagnostics);
     let quotas = quotas.map(|node| quotas::read(node, diagnostics));
+    let subjects = section.take(SUBJECTS, diagnostics);
+    let subjects =
+        subjects.map_or_else(Vec::new, |node| subjects::read(node, context, diagnostics));
     section.close(FILE_KEYS.into_iter(), diagnostics);
     let Some(topics) = topics else {
         diagnostics.add(
@@ -156,6 +180,7 @@ fn read_file(
             connectors,
         },
         quotas,
+        subjects,
         warnings: zeros.chain(warnings).collect(),
     })
 }
@@ -232,6 +257,7 @@ fn read_schema(
         |path| Ok::<_, String>(path.to_owned()),
         diagnostics,
     );
+    let file_name = file.as_ref().map(|(path, _)| PathBuf::from(path));
     let (text, position) = match (inline, file) {
         (None, None) => return None,
         (Some(_), Some((_, position))) => {
@@ -249,19 +275,20 @@ fn read_schema(
             }
             (schema_text(&node), node.position)
         }
-        (None, Some((path, position))) => {
-            let path = expand_home(&path, context.variables).map_err(|error| error.to_string());
-            let read = path.and_then(|path| {
-                let read = source::read_file(&context.directory.join(path));
-                read.map(|text| source::plain_json(&text))
-                    .map_err(|error| error.message())
-            });
-            (read, position)
-        }
+        (None, Some((path, position))) => (
+            context.read(&path).map(|text| source::plain_json(&text)),
+            position,
+        ),
     };
     let checked = text.and_then(|text| match Schema::parse(&text) {
         Ok(_) => Ok(text.trim().to_owned()),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(match crate::subjects::other_type(file_name.as_deref(), &text) {
+            Some(other) => format!(
+                "this is {other}, and a topic's own schema is a JSON Schema: declare it under `{SUBJECTS}` with the name \
+                 TOPIC-value, or register it with `flotilla subject register`, and set value_validation on the topic"
+            ),
+            None => error.to_string(),
+        }),
     });
     checked
         .map_err(|message| diagnostics.add(position, message))
@@ -269,7 +296,7 @@ fn read_schema(
 }
 
 /// The JSON text of a schema, which is a mapping, a boolean, or a string with JSON.
-fn schema_text(node: &Node) -> Result<String, String> {
+pub(super) fn schema_text(node: &Node) -> Result<String, String> {
     match &node.value {
         Value::Text(text) => Ok(text.clone()),
         _ => serde_json::to_string(node).map_err(|error| error.to_string()),

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
 
-use flotilla_client::internal::subjects::{SchemaReference, SchemaSource, SubjectSettings};
+use flotilla_api_json::SchemaMetadataBody;
+use flotilla_client::internal::subjects::{
+    SchemaMetadata, SchemaReference, SchemaSource, SubjectSettings,
+};
 use flotilla_types::{
     CompatibilityLevel, SchemaGuid, SchemaId, SchemaType, SubjectError, SubjectName,
 };
@@ -23,12 +26,10 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'
 /// A shorter list of subjects is complete. Confluent's registry cuts the list at a configurable length, by default 20,000.
 const FULL_PAGE_MIN: usize = 100;
 /// Settings that change the behaviour of a registry, and that Flotilla does not have.
-const UNSUPPORTED_SETTINGS: [&str; 6] = [
+const UNSUPPORTED_SETTINGS: [&str; 4] = [
     "alias",
     "compatibilityGroup",
-    "defaultMetadata",
     "defaultRuleSet",
-    "overrideMetadata",
     "overrideRuleSet",
 ];
 
@@ -37,6 +38,8 @@ const UNSUPPORTED_SETTINGS: [&str; 6] = [
 struct ConfigBody {
     compatibility_level: Option<String>,
     normalize: Option<bool>,
+    default_metadata: Option<SchemaMetadataBody>,
+    override_metadata: Option<SchemaMetadataBody>,
     #[serde(flatten)]
     others: Map<String, Value>,
 }
@@ -49,8 +52,7 @@ struct VersionBody {
     schema_type: Option<String>,
     schema: String,
     references: Option<Vec<ReferenceBody>>,
-    #[serde(default)]
-    metadata: Value,
+    metadata: Option<SchemaMetadataBody>,
     #[serde(default)]
     rule_set: Value,
 }
@@ -209,7 +211,7 @@ fn add_version(
     catalog: &mut Catalog,
     name: &VersionName,
     is_deleted: bool,
-    mut body: VersionBody,
+    body: VersionBody,
 ) -> Result<(), Unsupported> {
     if has_content(&body.rule_set) {
         return Err(Unsupported::RuleSet);
@@ -218,11 +220,6 @@ fn add_version(
     if body.id == 0 || id > SchemaId::MAX {
         return Err(Unsupported::Id(body.id));
     }
-    // This property only repeats the number of the version.
-    if let Some(Value::Object(properties)) = body.metadata.get_mut("properties") {
-        properties.remove("confluent:version");
-    }
-    let has_metadata = has_content(&body.metadata);
     let schema = body.into_schema()?;
     match catalog.schemas.entry(id) {
         Entry::Occupied(known) if known.get().source != schema.source => {
@@ -232,10 +229,6 @@ fn add_version(
         Entry::Vacant(entry) => {
             entry.insert(schema);
         }
-    }
-    if has_metadata {
-        let omission = format!("the metadata of {name}: only its schema can be imported");
-        catalog.unsupported.push(omission);
     }
     catalog
         .versions
@@ -248,7 +241,8 @@ impl VersionBody {
         let references = self.references.iter().flatten();
         let references =
             references.map(|one| size_of::<SchemaReference>() + one.name.len() + one.subject.len());
-        self.schema.len() + references.sum::<usize>()
+        let metadata = self.metadata.as_ref().map_or(0, SchemaMetadataBody::bytes);
+        self.schema.len() + references.sum::<usize>() + metadata
     }
 
     fn into_schema(self) -> Result<Schema, Unsupported> {
@@ -280,6 +274,7 @@ impl VersionBody {
                 schema_type: schema_type.to_string(),
                 text: self.schema,
                 references,
+                metadata: unless_empty(self.metadata),
             },
             guid: self.guid.as_deref().map(SchemaGuid::parse).transpose()?,
             targets,
@@ -313,8 +308,15 @@ impl ConfigBody {
             compatibility,
             mode: None,
             normalize: self.normalize,
+            default_metadata: unless_empty(self.default_metadata),
+            override_metadata: unless_empty(self.override_metadata),
         }
     }
+}
+
+fn unless_empty(body: Option<SchemaMetadataBody>) -> Option<SchemaMetadata> {
+    let metadata = SchemaMetadata::from(body?);
+    (metadata != SchemaMetadata::default()).then_some(metadata)
 }
 
 /// Registries write an absent feature as null, or as an object of empty lists.

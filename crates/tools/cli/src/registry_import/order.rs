@@ -142,6 +142,7 @@ mod tests {
                 schema_type: "AVRO".to_owned(),
                 text: text.to_string(),
                 references: references.collect(),
+                metadata: None,
             };
             let targets = targets.iter().copied().map(first_of).collect();
             catalog.schemas.insert(

@@ -56,10 +56,24 @@ pub(super) async fn plan(
     let mut plan = Plan::default();
     let ids: BTreeSet<_> = order.iter().map(|name| catalog.versions[name].id).collect();
     let total = ids.len();
-    let checks = stream::iter(ids).map(|id| conflict_of(id, catalog, client));
+    let checks = stream::iter(ids).map(|id| async move {
+        let own = find(client, id, None).await?;
+        let lacks_metadata = own
+            .as_ref()
+            .is_some_and(|own| lacks_metadata(own, id, catalog));
+        Ok::<_, CommandError>((
+            id,
+            lacks_metadata,
+            conflict_of(id, own, catalog, client).await?,
+        ))
+    });
     let mut checks = checks.buffered(CONCURRENT_MAX).enumerate();
-    while let Some((done, conflict)) = checks.next().await {
-        plan.conflicts.extend(conflict?);
+    while let Some((done, checked)) = checks.next().await {
+        let (id, lacks_metadata, conflict) = checked?;
+        if lacks_metadata && conflict.is_none() {
+            plan.warnings.push(format!("the id {id} has no metadata in this cluster, and cannot get that of the other registry"));
+        }
+        plan.conflicts.extend(conflict);
         progress.show("ids checked", done + 1, total);
     }
     plan.add_versions(catalog, order, &target);
@@ -124,6 +138,16 @@ impl Plan {
                     .cloned(),
                 mode: None,
                 normalize: own.normalize.or(inherited.normalize),
+                default_metadata: (own
+                    .default_metadata
+                    .as_ref()
+                    .or(inherited.default_metadata.as_ref()))
+                .cloned(),
+                override_metadata: (own
+                    .override_metadata
+                    .as_ref()
+                    .or(inherited.override_metadata.as_ref()))
+                .cloned(),
             };
             let changes = differing(&wanted, &target.settings_of(name));
             if changes != SubjectSettings::default() {
@@ -177,17 +201,24 @@ fn differing(wanted: &SubjectSettings, present: &SubjectSettings) -> SubjectSett
     if wanted.normalize == present.normalize {
         changes.normalize = None;
     }
+    if wanted.default_metadata == present.default_metadata {
+        changes.default_metadata = None;
+    }
+    if wanted.override_metadata == present.override_metadata {
+        changes.override_metadata = None;
+    }
     changes
 }
 
 /// Why the cluster cannot give the id, or its GUID, the meaning that it has in the other registry.
 async fn conflict_of(
     id: SchemaId,
+    own: Option<IdentifiedSchema>,
     catalog: &Catalog,
     client: &Client,
 ) -> Result<Option<String>, CommandError> {
     let guid = catalog.schemas[&id].guid.map(|guid| guid.to_string());
-    if let Some(own) = find(client, id, None).await? {
+    if let Some(own) = own {
         if !has_meaning(&own, id, catalog) {
             return Ok(Some(format!(
                 "the id {id} has another schema in this cluster: see `subject show --id {id}`"
@@ -218,9 +249,19 @@ fn has_meaning(own: &IdentifiedSchema, id: SchemaId, catalog: &Catalog) -> bool 
     own.source.as_ref().is_some_and(|own| {
         own.schema_type == other.schema_type
             && own.references == other.references
+            // An id that was imported without its metadata keeps that meaning.
+            && (own.metadata.is_none() || own.metadata == other.metadata)
             && (own.text == other.text
                 || parse(catalog, id).is_ok_and(|parsed| parsed.canonical_text() == own.text))
     })
+}
+
+fn lacks_metadata(own: &IdentifiedSchema, id: SchemaId, catalog: &Catalog) -> bool {
+    catalog.schemas[&id].source.metadata.is_some()
+        && own
+            .source
+            .as_ref()
+            .is_some_and(|own| own.metadata.is_none())
 }
 
 async fn find(

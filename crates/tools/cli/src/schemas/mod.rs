@@ -13,7 +13,7 @@ use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::source::Source;
-use crate::{Exit, Output, registry_import};
+use crate::{Exit, Output, registry_import, subjects};
 use arguments::{GivenSchema, ListArgs};
 
 pub(crate) use arguments::SchemaCommand;
@@ -65,8 +65,19 @@ async fn complete(
     let file = prompt.required(given.file, "--file <FILE>", question, existing_file);
     let file = file.await?;
     let text = crate::source::plain_json(&file.read(input).await?);
-    let schema =
-        Schema::parse(&text).map_err(|error| CommandError::file(format!("{file}: {error}")))?;
+    let schema = Schema::parse(&text).map_err(|error| {
+        let path = match &file {
+            Source::File(path) => Some(path.as_path()),
+            _ => None,
+        };
+        CommandError::file(match subjects::other_type(path, &text) {
+            Some(other) => format!(
+                "{file} is {other}, and a topic's own schema is a JSON Schema: run `flotilla subject register {topic}-value --file \
+                 {file}`, and set value_validation on the topic"
+            ),
+            None => format!("{file}: {error}"),
+        })
+    })?;
     for warning in schema.warnings() {
         prompt.note(format_args!("warning: {file}: {warning}"));
     }

@@ -168,7 +168,7 @@ fn one_of<T: Copy + Send + Sync + 'static>(
 }
 
 #[derive(Debug, thiserror::Error)]
-enum ReferenceError {
+pub(crate) enum ReferenceError {
     #[error("expected NAME=SUBJECT or NAME=SUBJECT:VERSION, as in shop.Money=money:2")]
     Form,
     #[error("the version must be a number from 1, or latest")]
@@ -178,7 +178,7 @@ enum ReferenceError {
 }
 
 /// The name of a subject can contain colons, so only a number or `latest` after the last one is a version.
-fn parse_reference(text: &str) -> Result<SchemaReference, ReferenceError> {
+pub(crate) fn parse_reference(text: &str) -> Result<SchemaReference, ReferenceError> {
     const LATEST: u32 = 0;
     let (name, target) = text.split_once('=').ok_or(ReferenceError::Form)?;
     if name.is_empty() {

@@ -125,6 +125,7 @@ pub(super) async fn configure(
         compatibility: args.compatibility.map(|level| level.to_string()),
         mode: args.mode.map(|mode| mode.to_string()),
         normalize: args.normalize,
+        ..SubjectSettings::default()
     };
     let reset_compatibility = args.reset.contains(&Setting::Compatibility);
     let reset_mode = args.reset.contains(&Setting::Mode);

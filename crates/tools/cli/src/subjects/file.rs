@@ -1,6 +1,7 @@
 //! The schema in a file.
 
 use std::io::Read;
+use std::path::Path;
 
 use flotilla_client::internal::subjects::SchemaSource;
 use flotilla_types::SchemaType;
@@ -20,26 +21,44 @@ pub(super) async fn read(
             "{file} is empty: expected a schema"
         )));
     }
-    let Some(schema_type) = given.schema_type.or_else(|| type_of(file, &text)) else {
+    let by_name = || match file {
+        Source::File(path) => type_of(path, &text),
+        _ => None,
+    };
+    let Some(schema_type) = given.schema_type.or_else(by_name) else {
         return Err(CommandError::usage(format!(
             "the type of the schema in {file} is unknown: give --type, or name the file .avsc, .proto or .json"
         )));
     };
-    let text = match schema_type {
-        SchemaType::Avro | SchemaType::Json => plain_json(&text),
-        SchemaType::Protobuf => flotilla_encoding::without_fence(&text).replace("\r\n", "\n"),
-    };
     Ok(SchemaSource {
-        schema_type: schema_type.to_string(),
-        text,
         references: given.references.clone(),
+        ..source_of(schema_type, &text)
     })
 }
 
-fn type_of(file: &Source, text: &str) -> Option<SchemaType> {
-    let Source::File(path) = file else {
-        return None;
+/// Without references.
+pub(crate) fn source_of(schema_type: SchemaType, text: &str) -> SchemaSource {
+    let text = match schema_type {
+        SchemaType::Avro | SchemaType::Json => plain_json(text),
+        SchemaType::Protobuf => flotilla_encoding::without_fence(text).replace("\r\n", "\n"),
     };
+    SchemaSource {
+        schema_type: schema_type.to_string(),
+        text,
+        ..SchemaSource::default()
+    }
+}
+
+/// For a text that was refused as the JSON Schema of a topic: its type, if it is a schema for the registry.
+pub(crate) fn other_type(path: Option<&Path>, text: &str) -> Option<&'static str> {
+    match path.and_then(|path| type_of(path, text)) {
+        Some(SchemaType::Protobuf) => Some("Protobuf"),
+        Some(SchemaType::Avro) => Some("Avro"),
+        Some(SchemaType::Json) | None => has_avro_type(text).then_some("Avro"),
+    }
+}
+
+pub(crate) fn type_of(path: &Path, text: &str) -> Option<SchemaType> {
     match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
         "avsc" | "avro" => Some(SchemaType::Avro),
         "proto" => Some(SchemaType::Protobuf),

@@ -12,7 +12,8 @@ use crate::context::Context;
 use crate::error::CommandError;
 use crate::prompt::Prompt;
 
-pub(crate) use arguments::SubjectCommand;
+pub(crate) use arguments::{SubjectCommand, parse_reference};
+pub(crate) use file::{other_type, source_of, type_of};
 
 pub(crate) async fn run(
     command: SubjectCommand,

@@ -154,6 +154,7 @@ impl SchemaIds {
             schema_type: SchemaType::Avro.to_string(),
             text: schema.text().to_owned(),
             references: Vec::new(),
+            metadata: None,
         };
         let response = self
             .registry

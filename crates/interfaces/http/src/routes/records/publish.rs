@@ -64,7 +64,8 @@ impl PublishedBody {
 /// Publish one record.
 ///
 /// The body is the payload. Without `encode`, it is stored without changes and can have any media type. `Content-Type`, `traceparent`,
-/// `tracestate` and the `ce-` headers of a CloudEvent become headers of the record. The response is sent when a majority of the replicas have the record on
+/// `tracestate` and the `ce-` headers of a CloudEvent become headers of the record, and so does each `Flotilla-Header-NAME`.
+/// The response is sent when a majority of the replicas have the record on
 /// disk. `max_record_bytes` of the topic limits the total size of payload, key and headers. A body with
 /// `Content-Encoding` gzip, deflate or zstd is decompressed.
 #[utoipa::path(
@@ -87,8 +88,6 @@ impl PublishedBody {
             "Partition. By default it is selected by the key, or else by the message id, or else by the node"),
         ("If-Match" = Option<String>, Header, description =
             "Store only if the partition ends at this offset. Otherwise the request fails with 412"),
-        ("Flotilla-Header-*" = Option<String>, Header, description =
-            "Header of the record. Its name is the part after `Flotilla-Header-`"),
         ("Flotilla-Encoding" = Option<String>, Header, description =
             "With `percent`, the key, the message id and the names and values of `Flotilla-Header-*` are percent-encoded UTF-8. \
              Use it for text outside of ASCII"),

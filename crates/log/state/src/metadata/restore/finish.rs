@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_config::SchemaValidation;
-use flotilla_types::{Offset, ProducerId, Timestamp, TopicId};
+use flotilla_config::{SchemaValidation, TopicSubjects};
+use flotilla_types::{Offset, ProducerId, SchemaId, Timestamp, TopicId};
 
 use super::{CANCELED, Restore, RestorePlan, RestoreScope, saved_topic};
 use crate::image_parts::ImageParts;
@@ -12,7 +12,7 @@ use crate::metadata::archive_info::ReducedFactor;
 use crate::metadata::state::partition_id;
 use crate::metadata::{
     ArchiveInfo, ArchiveStanding, MetadataRejection, MetadataState, Predecessor, QuotaUpdate,
-    SubjectCommand, Topic, WorkKind,
+    SubjectCommand, SubjectRejection, SubjectTable, Topic, WorkKind,
 };
 use crate::recovery::{Loss, RecoveredPartition, Recovery};
 
@@ -59,7 +59,7 @@ pub(super) fn finished(
             &saved,
             &mut topic,
             TopicId::new(wanted.id),
-            plan.scope,
+            plan,
         )?;
         if plan.keeps_expired && !topic.is_internal {
             topic.configure(
@@ -70,6 +70,11 @@ pub(super) fn finished(
         }
         add_topic(&mut state, topic)?;
     }
+    for id in restore.schema_ids.iter().flatten() {
+        change_subjects(&mut state, |subjects| {
+            subjects.restore_id(&saved.subjects, SchemaId::new(*id))
+        })?;
+    }
     if plan.scope != RestoreScope::Topics {
         add_access(&mut state, &saved, plan.scope)?;
     }
@@ -77,7 +82,13 @@ pub(super) fn finished(
         restore: restore.id(),
         bytes: Vec::new(),
     };
-    state.restore = Some(Restore { image, plan: None }.into());
+    state.restore = Some(
+        Restore {
+            image,
+            ..Restore::default()
+        }
+        .into(),
+    );
     Ok(state)
 }
 
@@ -87,18 +98,39 @@ fn restore_subjects(
     saved: &MetadataState,
     topic: &mut Topic,
     old_id: TopicId,
-    scope: RestoreScope,
+    plan: &RestorePlan,
 ) -> Result<(), MetadataRejection> {
-    if state.format_level < SubjectCommand::LEVEL {
+    let level = state.format_level;
+    let leaves_subjects = plan.leaves_subjects == Some(true);
+    if level < Topic::SUBJECTS_LEVEL || leaves_subjects {
+        topic.subjects = TopicSubjects::default();
+    }
+    if level < SubjectCommand::LEVEL || leaves_subjects {
         topic.validation = SchemaValidation::default();
         return Ok(());
     }
-    if matches!(scope, RestoreScope::Cluster(_)) || !saved.subjects.has_used_ids() {
+    let old = saved.topic(old_id).ok_or(CANCELED)?;
+    topic.subjects = topic.subjects.after_renaming(&old.name, &topic.name);
+    if matches!(plan.scope, RestoreScope::Cluster(_)) || !saved.subjects.has_used_ids() {
         return Ok(());
     }
-    let old = saved.topic(old_id).ok_or(CANCELED)?;
+    change_subjects(state, |subjects| {
+        subjects.restore_topic(&saved.subjects, &old.name, &topic.name)?;
+        if level >= Topic::SUBJECTS_LEVEL {
+            subjects.restore_further_subjects(&saved.subjects, old, &topic.name)?;
+        }
+        Ok(())
+    })
+}
+
+fn change_subjects(
+    state: &mut MetadataState,
+    change: impl FnOnce(&mut SubjectTable) -> Result<(), SubjectRejection>,
+) -> Result<(), MetadataRejection> {
     let mut subjects = state.subjects_to_change();
-    subjects.restore_topic(&saved.subjects, &old.name, &topic.name)?;
+    change(&mut subjects).map_err(|reason| SubjectRejection::NotRestorable {
+        reason: Box::new(reason),
+    })?;
     state.keep_subjects(subjects);
     Ok(())
 }

@@ -11,6 +11,7 @@ mod finish;
 #[cfg(test)]
 mod steps_test;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flotilla_types::internal_names::{AUDIT_TOPIC, PREFIX};
@@ -43,6 +44,9 @@ pub enum RestoreCommand {
     /// Without a number, any restore.
     #[n(3)]
     Cancel(#[n(0)] Option<u64>),
+    /// Names schemas of the backup that loaded records have. From format level 4 on.
+    #[n(4)]
+    AddSchemas(#[n(0)] u64, #[n(1)] Vec<u32>),
 }
 
 /// The latest restore. A finished one has only its number.
@@ -52,6 +56,9 @@ pub struct Restore {
     image: ImageParts,
     #[n(1)]
     plan: Option<RestorePlan>,
+    /// The schemas that loaded records have, apart from the subjects of their topics. From format level 4 on.
+    #[n(2)]
+    schema_ids: Option<BTreeSet<u32>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -71,6 +78,9 @@ pub struct RestorePlan {
     /// From format level 3 on.
     #[n(5)]
     pub source: Option<RestoreSource>,
+    /// `Some(true)` if the registry stays as it is, and the topics get no validation. From format level 4 on.
+    #[n(6)]
+    pub leaves_subjects: Option<bool>,
 }
 
 /// The recovery point of a restore.
@@ -256,6 +266,9 @@ impl MetadataState {
             }
             RestoreCommand::Load(part) => self.loaded(part)?,
             RestoreCommand::Begin(id, plan) => self.begun(self.require_restore(*id)?, plan)?,
+            RestoreCommand::AddSchemas(id, schemas) => {
+                self.with_schemas(self.require_restore(*id)?, schemas)?
+            }
             RestoreCommand::Finish(id) => finish::finished(self, self.require_restore(*id)?)?,
             RestoreCommand::Cancel(Some(id)) if self.require_restore(*id).is_err() => self.clone(),
             RestoreCommand::Cancel(_) => self.without_restore(),
@@ -313,6 +326,17 @@ impl MetadataState {
         finish::finished(&state, &restore)?;
         state.restore = Some(restore.into());
         Ok(state)
+    }
+
+    fn with_schemas(&self, restore: &Restore, ids: &[u32]) -> Result<Self, MetadataRejection> {
+        let mut restore = restore.clone();
+        restore.schema_ids.get_or_insert_default().extend(ids);
+        // The last step must not be the first to find a conflict.
+        finish::finished(self, &restore)?;
+        Ok(Self {
+            restore: Some(restore.into()),
+            ..self.clone()
+        })
     }
 
     /// Why no whole cluster can be restored into this one. The IDs of a backup must never have been used here.

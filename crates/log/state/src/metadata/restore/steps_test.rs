@@ -42,6 +42,7 @@ fn register(subject: &str, digest: u8) -> MetadataCommand {
             schema_type: SchemaType::Json,
             text: "{}".into(),
             references: Vec::new(),
+            metadata: None,
         },
         payer: None,
         now: Timestamp::from_millis(1),
@@ -86,6 +87,7 @@ fn steps(restore: u64, scope: RestoreScope) -> [MetadataCommand; 4] {
         keeps_expired: false,
         began_at_ms: 0,
         source: None,
+        leaves_subjects: None,
         pauses: Default::default(),
     };
     [

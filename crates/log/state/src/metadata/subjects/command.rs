@@ -6,7 +6,8 @@ use flotilla_types::{FoundingId, SchemaGuid, SchemaId, SchemaType, SubjectName, 
 use minicbor::{Decode, Encode};
 
 use super::{
-    SchemaDigest, SchemaReference, SubjectRejection, SubjectSettings, SubjectTable, stored,
+    SchemaDigest, SchemaMetadata, SchemaReference, SubjectRejection, SubjectSettings, SubjectTable,
+    stored,
 };
 use crate::metadata::apply::Effect;
 use crate::metadata::{FormatLevel, MetadataChange, MetadataOutcome, MetadataState};
@@ -37,6 +38,8 @@ pub struct NewSchema {
     pub text: Arc<str>,
     #[n(3)]
     pub references: Vec<SchemaReference>,
+    #[n(4)]
+    pub metadata: Option<Box<SchemaMetadata>>,
 }
 
 /// Adds the next version of a subject.
@@ -99,7 +102,7 @@ pub struct SettingsChange {
     pub subject: Option<SubjectName>,
     #[n(1)]
     pub set: SubjectSettings,
-    /// Also resets whether schemas are normalized.
+    /// Resets all settings but the mode.
     #[n(2)]
     pub resets_compatibility: bool,
     #[n(3)]
@@ -115,6 +118,18 @@ pub struct SettingsChange {
 impl SubjectCommand {
     /// The format level that these commands need.
     pub const LEVEL: FormatLevel = FormatLevel::new(3);
+    /// From this format level on, schemas and settings can have metadata.
+    pub const METADATA_LEVEL: FormatLevel = FormatLevel::new(4);
+
+    pub fn has_metadata(&self) -> bool {
+        match self {
+            Self::Register(Registration { schema, .. }) | Self::Import(Import { schema, .. }) => {
+                schema.metadata.is_some()
+            }
+            Self::Configure(change) => change.set.has_metadata(),
+            Self::Delete(_) | Self::AddConnector(..) => false,
+        }
+    }
 }
 
 impl MetadataState {

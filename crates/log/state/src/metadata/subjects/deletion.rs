@@ -97,7 +97,10 @@ impl MetadataState {
         if !deletion.is_permanent {
             return Ok(());
         }
-        if let Some(topic) = self.topic_validating_with(&subject.name) {
+        let mut listing = self.topics_listing(&subject.name);
+        let validating = (self.topic_validating_with(&subject.name))
+            .or_else(|| listing.find(|topic| topic.validates_with(&subject.name)));
+        if let Some(topic) = validating {
             return Err(SubjectRejection::UsedByTopic {
                 subject: subject.name.clone(),
                 topic: topic.name.clone(),

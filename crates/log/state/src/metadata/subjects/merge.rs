@@ -6,7 +6,8 @@ use flotilla_types::{SchemaId, SubjectName, TopicName};
 
 use super::registration::require_free;
 use super::table::RECOVERY_SKIPPED_IDS;
-use super::{SubjectRejection, SubjectTable, SubjectVersion};
+use super::{RegisteredSchema, SubjectRejection, SubjectTable, SubjectVersion};
+use crate::metadata::Topic;
 
 impl SubjectTable {
     /// `old_name` is the name of the topic in the backup. Nothing that is here changes.
@@ -20,6 +21,71 @@ impl SubjectTable {
             self.restore_subject(saved, &subject_of(old_name), &subject_of(name))?;
         }
         Ok(())
+    }
+
+    /// Brings the subjects of the topic that are named after records, and those that its settings list. From format level 4 on.
+    pub(in crate::metadata) fn restore_further_subjects(
+        &mut self,
+        saved: &Self,
+        old: &Topic,
+        name: &TopicName,
+    ) -> Result<(), SubjectRejection> {
+        let all = saved.subjects().map(|subject| &subject.name);
+        let prefixed = all.filter(|subject| subject.as_str().starts_with(old.name.as_str()));
+        let own = prefixed.filter(|subject| subject.topic_of_record().as_ref() == Some(&old.name));
+        for subject in own.chain(old.subjects.names()) {
+            self.restore_subject(saved, subject, &subject.after_renaming(&old.name, name))?;
+        }
+        Ok(())
+    }
+
+    /// Brings a schema that restored records name. A subject of no topic comes as a whole, if it can. Otherwise a deleted version
+    /// keeps the id readable.
+    pub(in crate::metadata) fn restore_id(
+        &mut self,
+        saved: &Self,
+        id: SchemaId,
+    ) -> Result<(), SubjectRejection> {
+        let subjects = saved.subjects_of(id);
+        let Some(old) = subjects.min_by_key(|subject| subject.name.owning_topic().is_some()) else {
+            return Ok(());
+        };
+        let is_present = self.schema(id).is_some();
+        if !is_present && old.name.owning_topic().is_none() {
+            let mut whole = self.clone();
+            if whole.restore_subject(saved, &old.name, &old.name).is_ok() {
+                *self = whole;
+                return Ok(());
+            }
+        }
+        self.restore_schema(saved, id, &mut BTreeSet::new())?;
+        let version = old.versions.iter().find(|version| version.id == id);
+        let Some(version) = version.filter(|_| !is_present) else {
+            return Ok(());
+        };
+        let mut subject = self.draft(&old.name, old.payer.as_ref());
+        let number = match subject.version(version.number) {
+            None => version.number,
+            Some(_) => subject.next_number(),
+        };
+        subject.add(SubjectVersion {
+            number,
+            is_deleted: true,
+            ..*version
+        })?;
+        self.store(subject);
+        Ok(())
+    }
+
+    /// The schemas of `saved` whose ids are unknown here, or mean something else.
+    pub fn schemas_missing_from<'a>(
+        &'a self,
+        saved: &'a Self,
+    ) -> impl Iterator<Item = &'a RegisteredSchema> {
+        (saved.schemas()).filter(|old| {
+            self.schema(old.id)
+                .is_none_or(|own| own.digest != old.digest)
+        })
     }
 
     /// No new schema gets an id of `saved`, or one that its cluster has probably assigned since. Restored records can also have
@@ -60,7 +126,7 @@ impl SubjectTable {
         }
         let mut subject = self.draft(name, old.payer.as_ref());
         if is_new {
-            subject.settings = old.settings;
+            subject.settings = old.settings.clone();
         }
         let present: BTreeSet<_> = subject.versions.iter().map(|one| one.id).collect();
         let missing = old.versions.iter().filter(|one| !present.contains(&one.id));

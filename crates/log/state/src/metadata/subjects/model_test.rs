@@ -86,6 +86,7 @@ fn schema(table: &SubjectTable, text: u8, refers_to: Option<u8>) -> NewSchema {
         schema_type: SchemaType::Avro,
         text: text.to_string().into(),
         references,
+        metadata: None,
     }
 }
 
@@ -218,6 +219,27 @@ proptest! {
         if restored.is_ok() {
             check(&table, &mut meanings);
             prop_assert!(table.subjects_missing_from(saved.subjects()).all(|missing| *missing != name(0)));
+        }
+    }
+
+    #[test]
+    fn restored_id_has_its_saved_meaning_or_is_refused(
+        steps in proptest::collection::vec(step(), 0..40),
+        saved_after in 0..40_usize,
+        is_same_cluster: bool,
+    ) {
+        let (earlier, later) = steps.split_at(saved_after.min(steps.len()));
+        let saved = run(earlier);
+        let mut table = (**run(if is_same_cluster { &steps } else { later }).subjects()).clone();
+        let mut meanings = BTreeMap::new();
+        check(&table, &mut meanings);
+        for old in saved.subjects().schemas() {
+            let mut restored = table.clone();
+            if restored.restore_id(saved.subjects(), old.id).is_ok() {
+                check(&restored, &mut meanings);
+                prop_assert_eq!(restored.schema(old.id).map(|own| own.digest), Some(old.digest));
+                table = restored;
+            }
         }
     }
 }

@@ -68,7 +68,8 @@ impl SubjectTable {
     pub(super) fn configure(&mut self, change: &SettingsChange) -> Result<(), SubjectRejection> {
         let Some(name) = &change.subject else {
             let has_versions = self.subjects().any(has_live_version);
-            let defaults = change.applied_to(self.defaults, self.defaults.mode(), has_versions)?;
+            let defaults =
+                change.applied_to(self.defaults(), self.defaults.mode(), has_versions)?;
             if defaults != self.defaults {
                 self.defaults = defaults;
                 self.count_change();
@@ -77,7 +78,8 @@ impl SubjectTable {
         };
         let mut subject = self.draft(name, change.payer.as_ref());
         let mode = self.settings_of(name).mode();
-        subject.settings = change.applied_to(subject.settings, mode, has_live_version(&subject))?;
+        let has_versions = has_live_version(&subject);
+        subject.settings = change.applied_to(subject.settings, mode, has_versions)?;
         self.store(subject);
         Ok(())
     }
@@ -193,7 +195,8 @@ impl SettingsChange {
     ) -> Result<SubjectSettings, SubjectRejection> {
         let changes_compatibility = self.resets_compatibility
             || self.set.compatibility.is_some()
-            || self.set.normalizes.is_some();
+            || self.set.normalizes.is_some()
+            || self.set.has_metadata();
         if changes_compatibility && mode.is_read_only() && self.set.mode.is_none() {
             let subject = self.subject.clone();
             return Err(SubjectRejection::WrongMode { subject, mode });
@@ -204,13 +207,22 @@ impl SettingsChange {
             return Err(SubjectRejection::NotEmptyForImport);
         }
         if self.resets_compatibility {
-            settings.compatibility = None;
-            settings.normalizes = None;
+            settings = SubjectSettings {
+                mode: settings.mode,
+                ..SubjectSettings::default()
+            };
         }
         if self.resets_mode {
             settings.mode = None;
         }
-        Ok(self.set.or(settings))
+        settings = self.set.clone().or(settings);
+        settings
+            .default_metadata
+            .take_if(|metadata| metadata.is_empty());
+        settings
+            .override_metadata
+            .take_if(|metadata| metadata.is_empty());
+        Ok(settings)
     }
 }
 
@@ -251,5 +263,6 @@ fn identified(
         text: schema.text.clone(),
         references: schema.references.clone(),
         payer: payer.cloned(),
+        metadata: schema.metadata.clone(),
     }
 }

@@ -96,6 +96,10 @@ pub enum SubjectRejection {
          delete unused subjects permanently"
     )]
     ShareUsedUp { principal: String, bytes: usize },
+    #[error(
+        "the schemas of the records cannot be restored, because {reason}. `restore --topic TOPIC --without-subjects` restores only the records"
+    )]
+    NotRestorable { reason: Box<Self> },
     #[error("all ids of schemas are used in this cluster: import the subjects into a new one")]
     IdsExhausted,
 }

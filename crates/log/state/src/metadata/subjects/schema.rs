@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flotilla_types::{SchemaGuid, SchemaId, SchemaType, SubjectName};
 use minicbor::{Decode, Encode};
 
-use super::stored;
+use super::{SchemaMetadata, stored};
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RegisteredSchema {
@@ -24,9 +24,12 @@ pub struct RegisteredSchema {
     /// The principal against whose share it counts. `None` for administrators.
     #[n(6)]
     pub(super) payer: Option<String>,
+    #[n(7)]
+    pub metadata: Option<Box<SchemaMetadata>>,
 }
 
-/// Stands for the meaning of a schema in any cluster: its type, its text, its references, and the digests of their schemas.
+/// Stands for the meaning of a schema in any cluster: its type, its text, its references, the digests of their schemas, and
+/// its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct SchemaDigest(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use flotilla_types::{CompatibilityLevel, SchemaId, SubjectMode, SubjectName, Timestamp};
 use minicbor::{Decode, Encode};
 
-use super::{SubjectRejection, stored};
+use super::{SchemaMetadata, SubjectRejection, stored};
 use crate::limits::{SUBJECT_VERSION_NUMBER_MAX, SUBJECT_VERSIONS_MAX};
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -42,7 +42,7 @@ pub struct SubjectVersion {
 }
 
 /// Absent settings are inherited.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SubjectSettings {
     #[cbor(n(0), with = "stored")]
     pub compatibility: Option<CompatibilityLevel>,
@@ -50,6 +50,12 @@ pub struct SubjectSettings {
     pub mode: Option<SubjectMode>,
     #[n(2)]
     pub normalizes: Option<bool>,
+    /// What the metadata of a new version has unless it says otherwise.
+    #[n(3)]
+    pub default_metadata: Option<Box<SchemaMetadata>>,
+    /// What the metadata of a new version has in any case.
+    #[n(4)]
+    pub override_metadata: Option<Box<SchemaMetadata>>,
 }
 
 impl Subject {
@@ -101,16 +107,25 @@ impl Subject {
 }
 
 impl SubjectSettings {
-    pub fn compatibility(self) -> CompatibilityLevel {
+    pub fn compatibility(&self) -> CompatibilityLevel {
         self.compatibility.unwrap_or(CompatibilityLevel::Backward)
     }
 
-    pub fn mode(self) -> SubjectMode {
+    pub fn mode(&self) -> SubjectMode {
         self.mode.unwrap_or(SubjectMode::ReadWrite)
     }
 
-    pub fn normalizes(self) -> bool {
+    pub fn normalizes(&self) -> bool {
         self.normalizes.unwrap_or(false)
+    }
+
+    pub fn has_metadata(&self) -> bool {
+        self.default_metadata.is_some() || self.override_metadata.is_some()
+    }
+
+    pub fn metadata_bytes(&self) -> usize {
+        let both = self.default_metadata.iter().chain(&self.override_metadata);
+        both.map(|metadata| metadata.bytes()).sum()
     }
 
     /// Takes the absent settings from `others`.
@@ -119,6 +134,8 @@ impl SubjectSettings {
             compatibility: self.compatibility.or(others.compatibility),
             mode: self.mode.or(others.mode),
             normalizes: self.normalizes.or(others.normalizes),
+            default_metadata: self.default_metadata.or(others.default_metadata),
+            override_metadata: self.override_metadata.or(others.override_metadata),
         }
     }
 }

@@ -71,6 +71,20 @@ impl SubjectTable {
         self.schemas.len() + self.retired.len() > 0
     }
 
+    /// By id.
+    pub fn schemas(&self) -> impl Iterator<Item = &RegisteredSchema> {
+        self.schemas.values()
+    }
+
+    /// Whether a schema or a setting has metadata.
+    pub fn has_metadata(&self) -> bool {
+        self.defaults.has_metadata()
+            || self
+                .subjects()
+                .any(|subject| subject.settings.has_metadata())
+            || self.schemas().any(|schema| schema.metadata.is_some())
+    }
+
     pub fn schema(&self, id: SchemaId) -> Option<&RegisteredSchema> {
         self.schemas.get(&id)
     }
@@ -156,13 +170,13 @@ impl SubjectTable {
     }
 
     pub fn defaults(&self) -> SubjectSettings {
-        self.defaults
+        self.defaults.clone()
     }
 
     /// The settings that are in effect for a subject, which need not exist.
     pub fn settings_of(&self, name: &SubjectName) -> SubjectSettings {
-        let own = self.subject(name).map(|subject| subject.settings);
-        let mut settings = own.unwrap_or_default().or(self.defaults);
+        let own = self.subject(name).map(|subject| subject.settings.clone());
+        let mut settings = own.unwrap_or_default().or(self.defaults());
         if self.defaults.mode == Some(SubjectMode::ReadOnlyOverride) {
             settings.mode = self.defaults.mode;
         }
@@ -255,7 +269,7 @@ impl SubjectsImage {
             schemas: table.schemas.values().cloned().collect(),
             subjects: table.subjects.values().cloned().collect(),
             retired: retired.map(|(id, digest)| (id.get(), *digest)).collect(),
-            defaults: table.defaults,
+            defaults: table.defaults(),
             last_id: table.last_id,
             recovery: table.recovery,
             revision: table.revision,

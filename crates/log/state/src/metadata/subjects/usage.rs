@@ -76,7 +76,11 @@ impl Summary<RegisteredSchema> for Usage {
             .references
             .iter()
             .map(|reference| ENTRY_BYTES + reference.name.len() + reference.subject.as_str().len());
-        let bytes = ENTRY_BYTES + schema.text.len() + references.sum::<usize>();
+        let metadata = schema
+            .metadata
+            .as_ref()
+            .map_or(0, |metadata| metadata.bytes());
+        let bytes = ENTRY_BYTES + schema.text.len() + references.sum::<usize>() + metadata;
         self.charge(schema.payer.as_ref(), bytes);
     }
 }
@@ -85,7 +89,11 @@ impl Summary<Subject> for Usage {
     fn add(&mut self, subject: &Subject) {
         let connectors = subject.connectors.iter().map(String::len).sum::<usize>();
         let versions = subject.versions.len() * VERSION_BYTES;
-        let bytes = ENTRY_BYTES + subject.name.as_str().len() + versions + connectors;
+        let bytes = ENTRY_BYTES
+            + subject.name.as_str().len()
+            + versions
+            + connectors
+            + subject.settings.metadata_bytes();
         self.charge(subject.payer.as_ref(), bytes);
     }
 }

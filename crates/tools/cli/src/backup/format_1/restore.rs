@@ -1,18 +1,20 @@
 //! `restore`: checks a backup, and creates its topics. It never writes to a topic that exists.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 
 use flotilla_client::{
     Admin, Client, ClientError, Delivery, ErrorCode, GroupId, NewTopic, Offset, PartitionIndex,
     PartitionName, Producer, ProducerConfig, ProducerRecord, TopicName,
 };
+use flotilla_config::{SchemaValidation, TopicSubjects};
 
-use super::blocking;
 use super::catalog::{Catalog, SavedTopic};
 use super::record_file::RecordReader;
+use super::{blocking, subjects};
 use crate::Exit;
 use crate::backup::arguments::RestoreArgs;
+use crate::backup::named_schemas::SearchedSchemas;
 use crate::backup::progress::Progress;
 use crate::backup::selection::skip_existing;
 use crate::context::Context;
@@ -29,6 +31,14 @@ const LOADING: [(&str, &str); 4] = [
 ];
 /// Maximum number of records whose offsets are not checked yet.
 const UNCHECKED_MAX: usize = 100_000;
+const WITHOUT_SUBJECTS: &str = "warning: no subjects are restored, so records with their ids cannot be decoded, or are decoded with another schema";
+
+/// What happens to the records that are read.
+enum Destination<'a> {
+    /// Collects the ids that they name.
+    Search(&'a SearchedSchemas, &'a mut BTreeSet<u32>),
+    Writer(&'a mut TopicWriter),
+}
 
 pub(crate) async fn run(
     directory: &Path,
@@ -38,7 +48,7 @@ pub(crate) async fn run(
     let Context { global, output, .. } = context;
     let Catalog {
         mut topics,
-        subject_versions,
+        mut subject_versions,
         access_rules,
         quotas,
         gaps,
@@ -54,9 +64,13 @@ pub(crate) async fn run(
             "the backup has no topic {name}"
         )));
     }
-    topics.retain(|topic| {
+    let is_selected = |topic: &SavedTopic| {
         args.topics.is_empty() || args.topics.iter().any(|name| topic.name == name.as_str())
-    });
+    };
+    // Records such as dead letters have the ids of another topic.
+    for other in topics.extract_if(.., |topic| !is_selected(topic)) {
+        subject_versions.extend(other.subject_versions);
+    }
     let client = if args.check {
         None
     } else {
@@ -69,18 +83,30 @@ pub(crate) async fn run(
     progress.gaps = gaps;
     progress.gaps.limit_to(&args.topics);
     let gaps = progress.gaps.clone();
+    let searched = subjects::searched(&subject_versions);
+    let mut ids = BTreeSet::new();
     for topic in &topics {
-        read_topic(directory, topic, &mut progress, None).await?;
+        read_topic(
+            directory,
+            topic,
+            &mut progress,
+            Destination::Search(&searched, &mut ids),
+        )
+        .await?;
     }
     let Some(client) = client else {
         return progress.finish("checked", global.output);
     };
     let mut progress = Progress::new(progress.output);
     progress.gaps = gaps;
-    if args.topics.is_empty() {
-        super::subjects::restore(&client, &subject_versions).await?;
-    } else if !subject_versions.is_empty() {
-        progress.output.note("warning: subjects that belong to no topic are not restored, so records with their ids may not be decodable");
+    if !args.topics.is_empty() {
+        subjects::retain_needed(&mut subject_versions, &topics, &ids);
+    }
+    if args.without_subjects {
+        progress.output.note(WITHOUT_SUBJECTS);
+        topics.iter_mut().for_each(leave_out_subjects);
+    } else {
+        subjects::restore(&client, &subject_versions).await?;
     }
     for topic in &topics {
         restore_topic(&client, directory, args, topic, &mut progress).await?;
@@ -99,6 +125,11 @@ pub(crate) async fn run(
         .output
         .note("subscriptions and connectors are not restored: topics.yaml in the backup has them");
     progress.finish("restored", global.output)
+}
+
+fn leave_out_subjects(topic: &mut SavedTopic) {
+    topic.subject_versions.clear();
+    (topic.config).retain(|key, _| !SchemaValidation::is_key(key) && !TopicSubjects::is_key(key));
 }
 
 fn loading() -> BTreeMap<String, String> {
@@ -136,12 +167,12 @@ async fn remove_existing(
     Ok(())
 }
 
-/// Checks the files of a topic, and gives their records to the writer if there is one.
+/// Checks the files of a topic, and passes their records on.
 async fn read_topic(
     directory: &Path,
     topic: &SavedTopic,
     progress: &mut Progress<'_>,
-    mut writer: Option<&mut TopicWriter>,
+    mut destination: Destination<'_>,
 ) -> Result<(), CommandError> {
     let name = topic.name()?;
     for (index, partition) in (0..).zip(&topic.partitions) {
@@ -157,8 +188,17 @@ async fn read_topic(
             if length == 0 {
                 break;
             }
-            if let Some(writer) = &mut writer {
-                writer.send(count, records).await?;
+            match &mut destination {
+                Destination::Search(searched, ids) => {
+                    for record in &records {
+                        ids.extend(searched.in_record(
+                            record.key.as_ref(),
+                            record.value.as_ref(),
+                            &record.headers,
+                        ));
+                    }
+                }
+                Destination::Writer(writer) => writer.send(count, records).await?,
             }
             count += length as u64;
             progress.add(&name, length);
@@ -185,7 +225,7 @@ async fn restore_topic(
 ) -> Result<(), CommandError> {
     let (admin, name) = (client.admin(), topic.name()?);
     let failed = |what: &str| CommandError::cluster(format!("restore {what} of topic {name}"));
-    super::subjects::restore(client, &topic.subject_versions).await?;
+    subjects::restore(client, &topic.subject_versions).await?;
     let new = NewTopic {
         name: name.clone(),
         partitions: Some(topic.partitions.len().try_into().unwrap_or(u32::MAX)),
@@ -210,7 +250,7 @@ async fn restore_topic(
         producer,
         unchecked: VecDeque::new(),
     };
-    read_topic(directory, topic, progress, Some(&mut writer)).await?;
+    read_topic(directory, topic, progress, Destination::Writer(&mut writer)).await?;
     writer.check_offsets(0).await?;
     writer
         .producer

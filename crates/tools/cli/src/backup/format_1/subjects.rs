@@ -2,14 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use flotilla_api_json::SchemaMetadataBody;
 use flotilla_client::internal::subjects::{
     self, GetSubjectVersionRequest, GetSubjectVersionResponse, ImportSubjectVersionRequest,
     SchemaReference, SchemaSource, Subject,
 };
 use flotilla_client::{Client, ClientError, ErrorCode, TopicName, TopicSpec};
+use flotilla_config::TopicSubjects;
 use flotilla_types::SubjectName;
 use serde::{Deserialize, Serialize};
 
+use super::catalog::SavedTopic;
+use crate::backup::named_schemas::SearchedSchemas;
 use crate::error::CommandError;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -22,6 +26,8 @@ pub(super) struct SavedVersion {
     schema_type: String,
     text: String,
     references: Vec<SavedReference>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    metadata: Option<SchemaMetadataBody>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -102,6 +108,50 @@ async fn save(client: &Client, subjects: Vec<Subject>) -> Result<Vec<SavedVersio
     Ok(saved)
 }
 
+pub(super) fn searched(versions: &[SavedVersion]) -> SearchedSchemas {
+    SearchedSchemas::new(versions.iter().map(|saved| (saved.id, saved.guid.as_str())))
+}
+
+/// Keeps the subjects that belong to the topics, that their settings list, or that have one of the ids, and what those refer to.
+pub(super) fn retain_needed(
+    versions: &mut Vec<SavedVersion>,
+    topics: &[SavedTopic],
+    ids: &BTreeSet<u32>,
+) {
+    let with_ids = versions.iter().filter(|saved| ids.contains(&saved.id));
+    let mut subjects: BTreeSet<_> = with_ids.map(|saved| saved.subject.clone()).collect();
+    // Invalid settings are refused when the topic gets them.
+    for listed in topics
+        .iter()
+        .filter_map(|topic| TopicSubjects::of_settings(&topic.config).ok())
+    {
+        subjects.extend(listed.names().map(ToString::to_string));
+    }
+    let belongs = |saved: &SavedVersion| {
+        let owning = SubjectName::parse(&saved.subject)
+            .ok()
+            .and_then(|name| name.owning_topic());
+        owning.is_some_and(|name| topics.iter().any(|topic| topic.name == name.as_str()))
+    };
+    let mut referenced = BTreeSet::new();
+    versions.reverse();
+    versions.retain(|saved| {
+        let is_needed = subjects.contains(&saved.subject)
+            || belongs(saved)
+            || referenced.contains(&(saved.subject.clone(), saved.version));
+        if is_needed {
+            referenced.extend(
+                saved
+                    .references
+                    .iter()
+                    .map(|target| (target.subject.clone(), target.version)),
+            );
+        }
+        is_needed
+    });
+    versions.reverse();
+}
+
 /// Imports the versions that the cluster lacks. Only that needs an administrator.
 pub(super) async fn restore(
     client: &Client,
@@ -122,7 +172,12 @@ pub(super) async fn restore(
             Err(error) => return Err(CommandError::cluster(operation)(error)),
         }
         let imported = subjects::call(client, saved.to_import()).await;
-        imported.map_err(CommandError::cluster(operation))?;
+        let hint = "`restore --topic TOPIC --without-subjects` restores only the records";
+        imported.map_err(CommandError::cluster_with_hint(
+            operation,
+            ErrorCode::InvalidArgument,
+            hint,
+        ))?;
     }
     Ok(())
 }
@@ -136,7 +191,7 @@ async fn read(
         subject: subject.to_owned(),
         version: Some(version),
         include_deleted: true,
-        serialized: false,
+        ..Default::default()
     };
     subjects::call(client, request).await
 }
@@ -162,6 +217,7 @@ impl SavedVersion {
             deleted: version.deleted,
             schema_type: source.schema_type,
             text: source.text,
+            metadata: source.metadata.map(Into::into),
             references: references.collect(),
         }
     }
@@ -177,6 +233,7 @@ impl SavedVersion {
             source: Some(SchemaSource {
                 schema_type: self.schema_type.clone(),
                 text: self.text.clone(),
+                metadata: self.metadata.clone().map(Into::into),
                 references: references.collect(),
             }),
             id: self.id,
