@@ -122,8 +122,6 @@ pub(crate) const QUOTA_CALL_DELAY_MS_MAX: u64 = 1_000;
 /// Maximum memory of a node for reads from the archive, in bytes, and the same for writes. Each is at most 1/16 of its limit.
 pub(crate) const ARCHIVE_MEMORY_BYTES_MAX: usize = 128 << 20;
 
-/// Maximum size of a schema in the registry, in bytes.
-pub(crate) const SUBJECT_SCHEMA_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of references of one schema.
 pub(crate) const SUBJECT_REFERENCES_MAX: usize = 100;
 /// Maximum length of the name of a reference, in bytes.

@@ -3,6 +3,7 @@
 mod capture;
 mod commands;
 mod decoding;
+mod equality;
 mod http;
 mod registry;
 mod rest;

@@ -99,6 +99,16 @@ impl Schema {
             .expect("the order changes neither the size nor the depth of the canonical text")
     }
 
+    /// The normalized text with the referenced types written out. `None` if that exceeds the limits of a schema.
+    pub fn resolved_text(&self) -> Option<String> {
+        print(&self.types, self.root, &[], KeyOrder::Sorted).ok()
+    }
+
+    /// The decimals that count as plain bytes, because their attributes are invalid.
+    pub fn ignored_decimals(&self) -> Vec<String> {
+        compare::ignored_decimals(&self.types)
+    }
+
     /// The full name of a record, an enum or a fixed type.
     pub fn name(&self) -> Option<&str> {
         let declaration = self.types[self.root].kind.declaration()?;
@@ -115,7 +125,7 @@ impl Schema {
         compare::incompatibilities(self.rooted(), writer.rooted())
     }
 
-    /// What a reader with this schema gets wrong although it is compatible: a changed scale, or an invalid default.
+    /// What a reader with this schema gets wrong although it is compatible: a changed scale or logical type, or an invalid default.
     pub fn warnings(&self, writer: &Self) -> Vec<String> {
         compare::warnings(self.rooted(), writer.rooted())
     }
@@ -155,6 +165,7 @@ impl Schema {
     }
 
     /// The inverse of [`Self::to_json`]. Missing fields get their defaults, and a decimal can also be a number.
+    /// An integer can be written like `12.0`, and a timestamp or a date as in RFC 3339.
     ///
     /// If several branches of a union fit, it prefers one that loses nothing. Named branches that fit equally well are
     /// an error. Any branch can be in a wrapper with its keyword, or its full or short name.

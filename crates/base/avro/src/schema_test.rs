@@ -76,7 +76,7 @@ fn invalid_schemas_are_refused_with_the_reason() {
     for (text, reason) in [
         ("{'type':", "not valid JSON"),
         ("7", "7 is not a type"),
-        ("{'type':'Order'}", "without an object around it"),
+        ("{'type':'Order'}", "is not defined"),
         ("'Order'", "\"Order\" is not defined"),
         ("['int',{'type':'int','logicalType':'date'}]", "int twice"),
         ("['int',['long']]", "another union"),

@@ -142,6 +142,18 @@ impl Type {
         self.wrapped.get(branch) == Some(&true)
     }
 
+    /// In JSON.
+    pub(crate) fn property(&self, name: &str) -> Option<&str> {
+        let (_, json) = self.properties.iter().find(|(key, _)| key == name)?;
+        Some(json)
+    }
+
+    /// As in Java, only a string is a logical type.
+    pub(crate) fn logical_type(&self) -> Option<&str> {
+        let json = self.property("logicalType")?;
+        json.strip_prefix('"')?.strip_suffix('"')
+    }
+
     fn heap_bytes(&self) -> usize {
         let own_bytes = match &self.kind {
             Kind::Union(branches) => size_of_val(&**branches) + self.wrapped.len(),

@@ -1,5 +1,7 @@
 //! Why a schema or a payload is refused.
 
+use flotilla_schema::limits::SUBJECT_SCHEMA_BYTES_MAX;
+
 /// The text is not a schema of its type.
 #[derive(Debug, thiserror::Error)]
 pub enum ParseError {
@@ -9,6 +11,22 @@ pub enum ParseError {
     Protobuf(#[from] flotilla_protobuf::ParseError),
     #[error(transparent)]
     Json(#[from] flotilla_schema::SchemaError),
+    #[error(
+        "the schema would be stored with {bytes} bytes; the maximum is {SUBJECT_SCHEMA_BYTES_MAX}: divide it with references"
+    )]
+    TooLarge { bytes: usize },
+}
+
+impl ParseError {
+    /// Whether the schema may be valid, and only nodes cannot work with it.
+    pub(crate) fn is_unsupported(&self) -> bool {
+        match self {
+            Self::Avro(error) => error.is_unsupported(),
+            Self::Protobuf(error) => error.is_unsupported(),
+            Self::Json(error) => error.is_unsupported(),
+            Self::TooLarge { .. } => false,
+        }
+    }
 }
 
 /// The payload does not match its schema, or exceeds a limit.

@@ -9,9 +9,9 @@ pub(crate) fn canonical_text(schema: &flotilla_schema::Schema) -> String {
     without_spaces(schema.text())
 }
 
-/// The canonical text with sorted keys.
-pub(crate) fn normalized_text(schema: &flotilla_schema::Schema) -> String {
-    let value = serde_json::from_str::<Value>(schema.text());
+/// The text of a schema without white space, and with sorted keys.
+pub(crate) fn sorted(text: &str) -> String {
+    let value = serde_json::from_str::<Value>(text);
     let mut value = value.expect("invariant: the text of a parsed schema is JSON");
     value.sort_all_objects();
     value.to_string()

@@ -9,11 +9,17 @@ mod error;
 mod framing;
 mod json_schema;
 mod part;
+mod resolved;
 mod schema;
+mod stored_only;
+
+#[cfg(test)]
+mod registry_test;
 
 pub use cache::Cache;
 pub use decimals::Decimals;
 pub use error::{DecodeError, EncodeError, ParseError};
 pub use framing::{Framed, FramingError, SchemaKey, prefix};
 pub use part::Part;
+pub use resolved::ResolvedForm;
 pub use schema::{Schema, avro_body, avro_value};

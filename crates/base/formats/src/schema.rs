@@ -3,8 +3,11 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use flotilla_schema::limits::SUBJECT_SCHEMA_BYTES_MAX;
 use flotilla_types::{SchemaId, SchemaType};
 
+use crate::resolved::{ResolvedForm, inline_json};
+use crate::stored_only::{StoredOnly, compact_text};
 use crate::{Decimals, DecodeError, EncodeError, Framed, ParseError, json_schema, prefix};
 
 pub struct Schema(Parsed);
@@ -13,15 +16,55 @@ enum Parsed {
     Avro(Box<flotilla_avro::Schema>),
     Protobuf(Box<flotilla_protobuf::Schema>),
     Json(Box<flotilla_schema::Schema>),
+    StoredOnly(Box<StoredOnly>),
 }
 
 impl Schema {
     /// `references` has the name and the text of each schema that this one refers to, directly or not, dependencies first.
+    ///
+    /// This refuses an invalid schema. One that nodes cannot work with has a [`limitation`](Self::limitation).
     pub fn parse(
         schema_type: SchemaType,
         text: &str,
         references: &[(&str, &str)],
     ) -> Result<Self, ParseError> {
+        match Self::compile(schema_type, text, references) {
+            Err(error) if error.is_unsupported() => Self::stored_only(schema_type, text, error),
+            result => result,
+        }
+    }
+
+    /// Like [`parse`](Self::parse), for a schema that a registry has already. Its id must be served, even if it is invalid.
+    pub fn parse_stored(
+        schema_type: SchemaType,
+        text: &str,
+        references: &[(&str, &str)],
+    ) -> Result<Self, ParseError> {
+        Self::compile(schema_type, text, references)
+            .or_else(|error| Self::stored_only(schema_type, text, error))
+    }
+
+    fn stored_only(
+        schema_type: SchemaType,
+        text: &str,
+        reason: ParseError,
+    ) -> Result<Self, ParseError> {
+        let schema = StoredOnly::new(schema_type, text, reason)?;
+        Ok(Self(Parsed::StoredOnly(Box::new(schema))))
+    }
+
+    fn compile(
+        schema_type: SchemaType,
+        text: &str,
+        references: &[(&str, &str)],
+    ) -> Result<Self, ParseError> {
+        // White space is not stored, so it does not count.
+        let compact = if text.len() > SUBJECT_SCHEMA_BYTES_MAX {
+            compact_text(schema_type, text)
+        } else {
+            None
+        };
+        let text = compact.as_deref().unwrap_or(text);
         Ok(Self(match schema_type {
             SchemaType::Avro => {
                 Parsed::Avro(Box::new(flotilla_avro::Schema::parse(text, references)?))
@@ -36,10 +79,67 @@ impl Schema {
     }
 
     pub const fn schema_type(&self) -> SchemaType {
-        match self.0 {
+        match &self.0 {
             Parsed::Avro(_) => SchemaType::Avro,
             Parsed::Protobuf(_) => SchemaType::Protobuf,
             Parsed::Json(_) => SchemaType::Json,
+            Parsed::StoredOnly(schema) => schema.schema_type,
+        }
+    }
+
+    /// What nodes cannot do with the schema, and why.
+    pub fn limitation(&self) -> Option<String> {
+        let reason = match &self.0 {
+            Parsed::Avro(_) | Parsed::Protobuf(_) => return None,
+            Parsed::Json(schema) => schema.limitation()?.to_string(),
+            Parsed::StoredOnly(schema) => schema.reason.to_string(),
+        };
+        let operations = match self.schema_type() {
+            SchemaType::Json => "validate or encode",
+            SchemaType::Avro | SchemaType::Protobuf => "validate, encode or decode",
+        };
+        Some(format!(
+            "nodes serve the schema, but cannot {operations} records with it: {reason}"
+        ))
+    }
+
+    /// Why [`parse`](Self::parse) would refuse the schema.
+    pub fn invalidity(&self) -> Option<&ParseError> {
+        self.incomparability()
+            .filter(|error| !error.is_unsupported())
+    }
+
+    /// Why the compatibility of the schema with others of its type is unknown.
+    pub fn incomparability(&self) -> Option<&ParseError> {
+        match &self.0 {
+            Parsed::StoredOnly(schema) => Some(&schema.reason),
+            Parsed::Avro(_) | Parsed::Protobuf(_) | Parsed::Json(_) => None,
+        }
+    }
+
+    /// What the author of the schema should know: its limitation, and the parts that have no effect.
+    pub fn own_warnings(&self) -> Vec<String> {
+        match &self.0 {
+            Parsed::Avro(schema) => schema.ignored_decimals(),
+            Parsed::Protobuf(schema) => {
+                let describe = |name| {
+                    format!(
+                        "the import {name:?} is not among the references, so its options are not checked"
+                    )
+                };
+                schema.missing_imports().iter().map(describe).collect()
+            }
+            Parsed::Json(_) | Parsed::StoredOnly(_) => Vec::from_iter(self.limitation()),
+        }
+    }
+
+    /// Whether nodes that support only format level 3 cannot parse the text from which this was parsed.
+    pub fn needs_format_level_4(&self) -> bool {
+        match &self.0 {
+            Parsed::Avro(_) => false,
+            Parsed::Protobuf(schema) => schema.needs_format_level_4(),
+            Parsed::Json(schema) => schema.needs_format_level_4(),
+            Parsed::StoredOnly(_) => true,
         }
     }
 
@@ -49,6 +149,7 @@ impl Schema {
             Parsed::Avro(schema) => schema.canonical_text(),
             Parsed::Protobuf(schema) => schema.canonical_text(),
             Parsed::Json(schema) => json_schema::canonical_text(schema),
+            Parsed::StoredOnly(schema) => schema.text.clone(),
         }
     }
 
@@ -57,7 +158,29 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(schema) => schema.normalized_text(),
             Parsed::Protobuf(schema) => schema.normalized_text(),
-            Parsed::Json(schema) => json_schema::normalized_text(schema),
+            Parsed::Json(schema) => json_schema::sorted(schema.text()),
+            Parsed::StoredOnly(schema) => schema.normalized_text(),
+        }
+    }
+
+    /// `references` are those with which the schema was parsed.
+    pub fn resolved_form(&self, references: &[(&str, &str)]) -> ResolvedForm {
+        let inlined = match &self.0 {
+            Parsed::Avro(schema) => schema.resolved_text(),
+            Parsed::Protobuf(schema) => {
+                return ResolvedForm {
+                    text: schema.positioned_text(),
+                    includes_references: false,
+                };
+            }
+            _ if self.schema_type() == SchemaType::Json => {
+                inline_json(&self.canonical_text(), references)
+            }
+            Parsed::Json(_) | Parsed::StoredOnly(_) => None,
+        };
+        ResolvedForm {
+            includes_references: inlined.is_some(),
+            text: inlined.unwrap_or_else(|| self.normalized_text()),
         }
     }
 
@@ -65,7 +188,7 @@ impl Schema {
     pub fn serialized_text(&self) -> Option<String> {
         match &self.0 {
             Parsed::Protobuf(schema) => Some(schema.serialized_text()),
-            Parsed::Avro(_) | Parsed::Json(_) => None,
+            Parsed::Avro(_) | Parsed::Json(_) | Parsed::StoredOnly(_) => None,
         }
     }
 
@@ -73,7 +196,7 @@ impl Schema {
     pub fn check_defaults(&self) -> Result<(), ParseError> {
         match &self.0 {
             Parsed::Avro(schema) => Ok(schema.check_defaults()?),
-            Parsed::Protobuf(_) | Parsed::Json(_) => Ok(()),
+            Parsed::Protobuf(_) | Parsed::Json(_) | Parsed::StoredOnly(_) => Ok(()),
         }
     }
 
@@ -83,10 +206,12 @@ impl Schema {
             Parsed::Avro(schema) => schema.memory_bytes(),
             Parsed::Protobuf(schema) => schema.memory_bytes(),
             Parsed::Json(schema) => schema.memory_bytes(),
+            Parsed::StoredOnly(schema) => size_of::<StoredOnly>() + schema.text.len(),
         }
     }
 
-    /// Why a reader with this schema cannot read the records of `writer`. Empty if it can.
+    /// Why a reader with this schema cannot read the records of `writer`. Empty if it can, or if one of them has an
+    /// [`incomparability`](Self::incomparability).
     pub fn incompatibilities(&self, writer: &Self) -> Vec<String> {
         match (&self.0, &writer.0) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => {
@@ -101,6 +226,7 @@ impl Schema {
                     Err(found) => texts(&found.0),
                 }
             }
+            _ if self.schema_type() == writer.schema_type() => Vec::new(),
             _ => vec![format!(
                 "the reader's schema has the type {}, but the writer's has the type {}",
                 self.schema_type(),
@@ -132,6 +258,7 @@ impl Schema {
             (Parsed::Protobuf(schema), None) => schema.validate(body)?,
             (Parsed::Protobuf(schema), Some(indexes)) => schema.validate_message(indexes, body)?,
             (Parsed::Json(schema), _) => schema.validate(body)?,
+            (Parsed::StoredOnly(schema), _) => return Err(schema.refusal().into()),
         }
         Ok(())
     }
@@ -163,7 +290,12 @@ impl Schema {
                 };
                 schema.message_to_json_with_decimals(indexes, message, json_bytes_max)?
             }
-            Parsed::Json(_) => (json_schema::to_json(body, json_bytes_max)?, Vec::new()),
+            Parsed::StoredOnly(schema) if schema.schema_type != SchemaType::Json => {
+                return Err(schema.refusal().into());
+            }
+            Parsed::Json(_) | Parsed::StoredOnly(_) => {
+                (json_schema::to_json(body, json_bytes_max)?, Vec::new())
+            }
         };
         Ok((json, Decimals(decimals)))
     }
@@ -177,6 +309,7 @@ impl Schema {
                 schema.validate(json)?;
                 with_prefix(id, json)
             }
+            Parsed::StoredOnly(schema) => return Err(schema.refusal().into()),
         })
     }
 
@@ -187,10 +320,11 @@ impl Schema {
         message: &str,
         json: &[u8],
     ) -> Result<Vec<u8>, EncodeError> {
-        let Parsed::Protobuf(schema) = &self.0 else {
-            return Err(EncodeError::NoMessages);
-        };
-        Ok(with_prefix(id, &schema.from_json_as(message, json)?))
+        match &self.0 {
+            Parsed::Protobuf(schema) => Ok(with_prefix(id, &schema.from_json_as(message, json)?)),
+            Parsed::StoredOnly(schema) => Err(schema.refusal().into()),
+            Parsed::Avro(_) | Parsed::Json(_) => Err(EncodeError::NoMessages),
+        }
     }
 }
 

@@ -36,6 +36,16 @@ pub enum ParseError {
     },
 }
 
+impl ParseError {
+    /// Whether the schema may be valid, and only this crate cannot work with it.
+    pub fn is_unsupported(&self) -> bool {
+        match self {
+            Self::Reference { error, .. } => error.is_unsupported(),
+            other => matches!(other, Self::Limit { .. }),
+        }
+    }
+}
+
 /// A place in the text of a schema. Both numbers start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {

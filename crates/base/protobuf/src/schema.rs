@@ -1,5 +1,6 @@
 //! A parsed Protobuf schema.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use base64::Engine;
@@ -22,6 +23,9 @@ pub struct Schema {
     canonical: String,
     normalized: String,
     descriptor: Vec<u8>,
+    missing_imports: Vec<String>,
+    /// Whether it is valid only with the last of several references that have one name.
+    needs_last_references: bool,
 }
 
 impl Schema {
@@ -29,7 +33,28 @@ impl Schema {
     ///
     /// `references` has the import path and the text of every file that is imported, directly or not. The files
     /// below `google/protobuf/`, `google/type/` and `confluent/` are built in.
+    ///
+    /// Of several references with one path, the last one counts if it only adds to the first one, or if the schema needs it.
     pub fn parse(text: &str, references: &[(&str, &str)]) -> Result<Self, ParseError> {
+        let with_first = Self::read(text, references);
+        let last: BTreeMap<_, _> = references.iter().copied().collect();
+        if last.len() == references.len() {
+            return with_first;
+        }
+        match (with_first, Self::read(text, &Vec::from_iter(last))) {
+            (Ok(first), Ok(last)) if last.table.includes(&first.table) => Ok(Self {
+                table: last.table,
+                ..first
+            }),
+            (Err(_), Ok(last)) => Ok(Self {
+                needs_last_references: true,
+                ..last
+            }),
+            (with_first, _) => with_first,
+        }
+    }
+
+    fn read(text: &str, references: &[(&str, &str)]) -> Result<Self, ParseError> {
         let mut compiled = Compiled::new(text, references)?;
         let mut canonical = print(&compiled, Form::Canonical);
         // The canonical text is what gets stored. So it must be valid, and it alone decides what the schema means.
@@ -42,6 +67,8 @@ impl Schema {
             canonical,
             normalized: print(&compiled, Form::Normalized),
             descriptor: compiled.serialize()?,
+            missing_imports: compiled.missing_imports,
+            needs_last_references: false,
         })
     }
 
@@ -54,6 +81,22 @@ impl Schema {
     /// The canonical text with sorted imports, options, fields and enum values, and with fully qualified type names.
     pub fn normalized_text(&self) -> String {
         self.normalized.clone()
+    }
+
+    /// The normalized text, and the messages that count for message indexes. The normalized text does not show whether the
+    /// entry of a map counts.
+    pub fn positioned_text(&self) -> String {
+        format!("{}\n{}", self.normalized, indexes::describe(&self.table))
+    }
+
+    /// The imports that are neither among the references nor built in. The schema uses none of their types.
+    pub fn missing_imports(&self) -> &[String] {
+        &self.missing_imports
+    }
+
+    /// Whether nodes that support only format level 3 cannot parse the canonical text.
+    pub fn needs_format_level_4(&self) -> bool {
+        self.needs_last_references || !self.missing_imports.is_empty()
     }
 
     /// The `FileDescriptorProto` in base64.

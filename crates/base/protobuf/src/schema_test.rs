@@ -127,7 +127,7 @@ fn normalized_text_ignores_the_order_of_fields() {
     let first = parse("message M { optional M a = 1; optional int32 b = 2; }");
     let second = parse("message M { optional int32 b = 2; optional .M a = 1; }");
     assert_ne!(first.canonical_text(), second.canonical_text());
-    assert_eq!(first.normalized_text(), second.normalized_text());
+    assert_eq!(first.positioned_text(), second.positioned_text());
 }
 
 #[test]
@@ -174,6 +174,7 @@ fn descriptor_keeps_the_entry_of_a_map_before_a_nested_message() {
         assert!(words.join(" ").ends_with(&expected), "{text}");
         assert_eq!(parse(&text).canonical_text(), text);
         assert_eq!(explicit.normalized_text(), short.normalized_text());
+        assert_ne!(explicit.positioned_text(), short.positioned_text());
         assert_eq!(explicit.incompatibilities(&short), []);
     }
 }
@@ -253,9 +254,52 @@ fn unknown_import_stands_for_references_with_other_names() {
         schema.to_json(b"\0\x0a\x02\x0a\x00", 99).unwrap(),
         r#"{"inner":{"b":{}}}"#
     );
-    let missing = Schema::parse("import 'a.proto'; import 'c.proto';", &references);
+    let text = "import 'a.proto'; import 'c.proto'; message M { optional C c = 1; }";
+    let missing = Schema::parse(text, &references);
     let name = "c.proto".to_owned();
     assert_eq!(missing.unwrap_err(), ParseError::UnknownImport { name });
+}
+
+#[test]
+fn built_in_types_get_their_imports() {
+    let fields = "message M { map<string, google.protobuf.Timestamp> at = 1; optional .google.type.Money total = 2; }";
+    let imports = "import 'google/protobuf/timestamp.proto'; import 'google/type/money.proto';";
+    let complete = parse(&format!("{imports} {fields}"));
+    assert_eq!(parse(fields).canonical_text(), complete.canonical_text());
+    assert!(error("message M { optional google.type.Missing m = 1; }").contains("Missing"));
+}
+
+#[test]
+fn last_version_of_an_import_counts_unless_it_changes_the_first() {
+    let parse = |text, fields: &str| {
+        let last = format!("message A {{ {fields} }}");
+        let first = "message A { optional int32 a = 1; }";
+        Schema::parse(text, &[("a.proto", first), ("a.proto", &last)]).unwrap()
+    };
+    let text = "import 'a.proto'; message M { optional A m = 1; }";
+    let decode = |fields| {
+        parse(text, fields)
+            .to_json(b"\0\x0a\x04\x08\x05\x10\x06", 99)
+            .unwrap()
+    };
+    assert_eq!(
+        decode("optional int32 a = 1; optional int32 b = 2;"),
+        r#"{"m":{"a":5,"b":6}}"#
+    );
+    assert_eq!(
+        decode("optional sint32 a = 1; optional int32 b = 2;"),
+        r#"{"m":{"a":5}}"#
+    );
+    let nested = "import 'a.proto'; message M { optional A.B m = 1; }";
+    assert!(parse(nested, "message B {}").needs_format_level_4());
+}
+
+#[test]
+fn carriage_returns_end_comments_only_in_a_file_without_line_feeds() {
+    let expected = parse("message M {}").canonical_text();
+    for text in ["// One\rmessage M {}\r", "// One\rtwo\nmessage M {}"] {
+        assert_eq!(parse(text).canonical_text(), expected);
+    }
 }
 
 #[test]
@@ -277,7 +321,10 @@ fn imports_come_from_references() {
     ];
     Schema::parse(text, &references).unwrap();
     assert!(error(text).contains("\"c.proto\" is not among the references"));
-    assert!(error("import 'Cargo.toml';").contains("not among the references"));
+    assert_eq!(
+        parse("import 'Cargo.toml';").missing_imports(),
+        ["Cargo.toml"]
+    );
     let circle = [
         ("c.proto", "import 'd.proto';"),
         ("d.proto", "import 'c.proto';"),

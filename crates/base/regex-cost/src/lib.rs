@@ -6,6 +6,8 @@
 //!
 //! This crate compiles nothing, and does not know what an expression is for.
 
+mod brackets;
 mod estimate;
 
+pub use brackets::has_unmatched_bracket;
 pub use estimate::{Case, Estimate};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
+use crate::SchemaError;
 use crate::draft::Draft;
 
 /// The only key of a link, which stands for a target in a reduced schema. It cannot occur otherwise, because
@@ -23,6 +24,8 @@ pub(crate) struct Document {
     pub(crate) referred_nodes: usize,
     /// The compiled size of each regular expression, in bytes.
     pub(crate) programs: BTreeMap<String, usize>,
+    /// Why some regular expressions are not in `programs`. These must not be compiled.
+    pub(crate) unsupported_pattern: Option<SchemaError>,
 }
 
 pub(crate) struct Target {

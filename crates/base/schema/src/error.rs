@@ -103,6 +103,32 @@ pub enum SchemaError {
 }
 
 impl SchemaError {
+    /// Whether the schema may be valid, and only this crate cannot work with it.
+    pub fn is_unsupported(&self) -> bool {
+        match self {
+            Self::InReference { error, .. } => error.is_unsupported(),
+            // Other validators download it.
+            Self::UndeclaredReference { reference, .. } => reference.contains("://"),
+            Self::TooLarge { .. }
+            | Self::TooDeep { .. }
+            | Self::TooManyNodes
+            | Self::UnknownDraft { .. }
+            | Self::DynamicReference { .. }
+            | Self::ReferenceLoop { .. }
+            | Self::TooManyReferences { .. }
+            | Self::PatternTooLong { .. }
+            | Self::TooManyPatterns { .. }
+            | Self::PatternsTooLarge { .. }
+            | Self::TooManyUnevaluated { .. } => true,
+            Self::NotJson { .. }
+            | Self::DuplicateKey { .. }
+            | Self::RemoteReference { .. }
+            | Self::UnknownReference { .. }
+            | Self::PatternRefused { .. }
+            | Self::NotASchema { .. } => false,
+        }
+    }
+
     pub(crate) fn unknown_draft(found: String) -> Self {
         Self::UnknownDraft {
             pointer: "/$schema".to_owned(),

@@ -24,6 +24,7 @@ mod pointer;
 mod reach;
 mod reduction;
 mod references;
+mod relaxation;
 mod schema;
 mod subschemas;
 mod unused;

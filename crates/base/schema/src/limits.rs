@@ -2,8 +2,11 @@
 
 use flotilla_types::limits::RECORD_BYTES_DEFAULT;
 
-/// Maximum size of a JSON Schema, in bytes of its text.
+/// Maximum size of a JSON Schema with which nodes validate, in bytes of its text. In the registry, white space, titles,
+/// descriptions, comments and examples do not count.
 pub const SCHEMA_BYTES_MAX: usize = 64 << 10;
+/// Maximum size of a schema in the registry, in bytes.
+pub const SUBJECT_SCHEMA_BYTES_MAX: usize = 1 << 20;
 /// Maximum nesting depth of arrays and objects in a JSON Schema.
 pub const SCHEMA_DEPTH_MAX: usize = 32;
 /// Maximum number of JSON values in a JSON Schema, including the schema itself. The cost of validation is at

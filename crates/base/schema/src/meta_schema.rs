@@ -6,10 +6,18 @@ use crate::SchemaError;
 use crate::bounded_text::bounded;
 use crate::draft::Draft;
 use crate::pointer::join;
+use crate::relaxation::{Strictness, without_formatted_texts};
 use crate::subschemas::subschemas;
 
 /// Checks the schema at `at`.
-pub(crate) fn check(schema: &Value, draft: Draft, at: &str) -> Result<(), SchemaError> {
+pub(crate) fn check(
+    schema: &Value,
+    draft: Draft,
+    at: &str,
+    strictness: Strictness,
+) -> Result<(), SchemaError> {
+    let copy = (strictness == Strictness::Relaxed).then(|| without_formatted_texts(schema));
+    let schema = copy.as_ref().unwrap_or(schema);
     let checked = match draft {
         Draft::Draft4 => jsonschema::draft4::meta::validate(schema),
         Draft::Draft6 => jsonschema::draft6::meta::validate(schema),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_regex_cost::{Case, Estimate};
+use flotilla_regex_cost::{Case, Estimate, has_unmatched_bracket};
 use regex::RegexBuilder;
 
 use crate::SchemaError;
@@ -11,6 +11,7 @@ use crate::limits::{
     SCHEMA_PATTERN_BYTES_MAX, SCHEMA_PATTERN_PROGRAM_BYTES_MAX, SCHEMA_PATTERNS_MAX,
     SCHEMA_PROGRAMS_BYTES_MAX,
 };
+use crate::relaxation::Strictness;
 use crate::validation::engine;
 
 /// The smallest size limit that is tried, in bytes.
@@ -24,11 +25,43 @@ pub(crate) struct Patterns {
     programs_bytes: usize,
     /// What `(?i)` costs in addition.
     folding_bytes: u64,
+    /// Whether a schema may have expressions that cannot run. It can then be compared, but cannot validate.
+    is_tolerant: bool,
+    /// Why the first such expression cannot run. Those after it are not compiled.
+    unsupported: Option<SchemaError>,
 }
 
 impl Patterns {
-    /// Counts the regular expression at `pointer`, or returns an error if it cannot be used.
+    pub(crate) fn new(strictness: Strictness) -> Self {
+        Self {
+            is_tolerant: strictness == Strictness::Relaxed,
+            ..Self::default()
+        }
+    }
+
+    /// Counts the regular expression at `pointer`, or returns an error if the schema cannot have it.
     pub(crate) fn admit(&mut self, pattern: &str, pointer: &str) -> Result<(), SchemaError> {
+        if self.unsupported.is_some() {
+            return Ok(());
+        }
+        let Err(error) = self.count(pattern, pointer) else {
+            return Ok(());
+        };
+        let is_invalid =
+            matches!(error, SchemaError::PatternRefused { .. }) && has_unmatched_bracket(pattern);
+        if is_invalid || !self.is_tolerant {
+            return Err(error);
+        }
+        self.unsupported = Some(error);
+        Ok(())
+    }
+
+    /// The compiled size of each expression that can run, and why another one cannot.
+    pub(crate) fn finish(self) -> (BTreeMap<String, usize>, Option<SchemaError>) {
+        (self.seen, self.unsupported)
+    }
+
+    fn count(&mut self, pattern: &str, pointer: &str) -> Result<(), SchemaError> {
         let pointer = pointer.to_owned();
         if pattern.len() > SCHEMA_PATTERN_BYTES_MAX {
             return Err(SchemaError::PatternTooLong { pointer });
@@ -56,10 +89,6 @@ impl Patterns {
         }
         self.seen.insert(pattern.to_owned(), bytes);
         Ok(())
-    }
-
-    pub(crate) fn into_programs(self) -> BTreeMap<String, usize> {
-        self.seen
     }
 }
 

@@ -20,17 +20,24 @@ use crate::limits::{SCHEMA_NODES_MAX, SCHEMA_REFERENCES_DEPTH_MAX, SCHEMA_UNEVAL
 use crate::patterns::Patterns;
 use crate::pointer::join;
 use crate::references::{References, Scope};
+use crate::relaxation::Strictness;
 use crate::{formats, meta_schema};
 
 /// Reduces a whole schema. Parts that do not have the form of a schema are kept, so that the meta-schema refuses
 /// them.
-pub(crate) fn reduce(schema: &Value, draft: Draft, scope: Scope) -> Result<Document, SchemaError> {
+pub(crate) fn reduce(
+    schema: &Value,
+    draft: Draft,
+    scope: Scope,
+    strictness: Strictness,
+) -> Result<Document, SchemaError> {
     let mut reduction = Reduction {
         draft,
         scope,
         document: schema,
         checks_formats: formats::are_checked(schema)?,
-        patterns: Patterns::default(),
+        strictness,
+        patterns: Patterns::new(strictness),
         references: None,
         unevaluated_depth: 0,
         is_unused: false,
@@ -49,6 +56,7 @@ pub(crate) fn reduce(schema: &Value, draft: Draft, scope: Scope) -> Result<Docum
         let schema = reduction.schema(target, &at)?;
         targets.push(Target { at, schema });
     }
+    let (programs, unsupported_pattern) = reduction.patterns.finish();
     Ok(Document {
         draft,
         root,
@@ -56,7 +64,8 @@ pub(crate) fn reduce(schema: &Value, draft: Draft, scope: Scope) -> Result<Docum
         targets,
         is_read_at_first: reduction.is_read_at_first && !reduction.checks_formats,
         referred_nodes: 0,
-        programs: reduction.patterns.into_programs(),
+        programs,
+        unsupported_pattern,
     })
 }
 
@@ -65,6 +74,7 @@ struct Reduction<'a> {
     scope: Scope,
     document: &'a Value,
     checks_formats: bool,
+    strictness: Strictness,
     patterns: Patterns,
     /// Created for the first reference.
     references: Option<References<'a>>,
@@ -284,7 +294,7 @@ impl<'a> Reduction<'a> {
             .map_err(|why| SchemaError::reference(pointer, reference, why))?;
         let target = document.pointer(&place).unwrap_or(&Value::Null);
         if !references.has_schema(&place) && self.checked.insert(place.clone()) {
-            meta_schema::check(target, draft, &place)?;
+            meta_schema::check(target, draft, &place, self.strictness)?;
         }
         Ok((place, target))
     }

@@ -11,15 +11,17 @@ use crate::document::{Document, TARGET};
 use crate::draft::Draft;
 use crate::limits::{
     SCHEMA_BYTES_MAX, SCHEMA_DEPTH_MAX, SCHEMA_NODES_MAX, SCHEMA_PROGRAMS_BYTES_MAX,
-    SCHEMA_VALIDATION_STEPS_MAX, VIOLATIONS_MAX,
+    SCHEMA_VALIDATION_STEPS_MAX, SUBJECT_SCHEMA_BYTES_MAX, VIOLATIONS_MAX,
 };
 use crate::pointer::join;
-use crate::references::Scope;
+use crate::references::{DOCUMENTS, Scope};
+use crate::relaxation::Strictness;
 use crate::validation::cost::Rates;
 use crate::validation::targets::{Targets, TooDeep};
 use crate::validation::{engine, targets, violation};
 use crate::{
-    SchemaError, Violation, Violations, Warning, bundle, meta_schema, reach, reduction, unused,
+    SchemaError, Violation, Violations, Warning, bundle, meta_schema, reach, reduction, relaxation,
+    unused,
 };
 
 /// Maximum size of a payload, in bytes, for which all violations are reported. The library stores every violation,
@@ -47,43 +49,70 @@ pub struct Schema {
     references_bytes: usize,
     document: Document,
     targets: Arc<Targets>,
-    validator: jsonschema::Validator,
+    /// Or why the schema can only be compared.
+    validator: Result<jsonschema::Validator, SchemaError>,
     rates: Rates,
+    strictness: Strictness,
 }
 
 impl Schema {
     /// Parses a schema. Cheap limits are checked before expensive operations.
     pub fn parse(text: &str) -> Result<Self, SchemaError> {
-        let value = parse_document(text, &mut 0)?;
+        let value = parse_document(text, &mut 0, Strictness::Strict)?;
         let draft = Draft::of(&value).map_err(SchemaError::unknown_draft)?;
-        Self::compile(text, &value, draft, Scope::Schema)
+        Self::compile(text, &value, draft, Scope::Schema, Strictness::Strict)
     }
 
     /// Parses a schema of the registry. `references` has the name and the text of each schema that it refers to, directly or
     /// not. Without `$schema`, the draft is that of the references, or 7.
+    ///
+    /// This accepts more than [`parse`](Self::parse), and the result may have a [`limitation`](Self::limitation).
     pub fn parse_with(text: &str, references: &[(&str, &str)]) -> Result<Self, SchemaError> {
+        Self::parse_bundle(text, references, Strictness::Strict)
+            .or_else(|_| Self::parse_bundle(text, references, Strictness::Relaxed))
+    }
+
+    fn parse_bundle(
+        text: &str,
+        references: &[(&str, &str)],
+        strictness: Strictness,
+    ) -> Result<Self, SchemaError> {
         let mut nodes = 0;
-        let root = parse_document(text, &mut nodes)?;
+        let root = parse_document(text, &mut nodes, strictness)?;
         let mut documents = Map::new();
         for (name, text) in references {
-            let document = parse_document(text, &mut nodes).map_err(|error| match error {
-                SchemaError::TooManyNodes => error,
-                _ => SchemaError::InReference {
-                    name: bounded(name),
-                    error: Box::new(error),
-                },
-            })?;
+            let document =
+                parse_document(text, &mut nodes, strictness).map_err(|error| match error {
+                    SchemaError::TooManyNodes => error,
+                    _ => SchemaError::InReference {
+                        name: bounded(name),
+                        error: Box::new(error),
+                    },
+                })?;
             documents.insert((*name).to_owned(), document);
         }
-        let (value, draft) = bundle::join_documents(root, documents)?;
-        let mut schema = Self::compile(text, &value, draft, Scope::Bundle)?;
+        let (mut value, draft) = bundle::join_documents(root, documents)?;
+        if strictness == Strictness::Relaxed
+            && let Some(Value::Object(documents)) = value.get_mut(DOCUMENTS)
+        {
+            for document in documents.values_mut() {
+                relaxation::adopt_draft(document, draft);
+            }
+        }
+        let mut schema = Self::compile(text, &value, draft, Scope::Bundle, strictness)?;
         schema.references_bytes = references.iter().map(|(_, text)| text.len()).sum();
         Ok(schema)
     }
 
-    fn compile(text: &str, value: &Value, draft: Draft, scope: Scope) -> Result<Self, SchemaError> {
-        let mut document = reduction::reduce(value, draft, scope)?;
-        meta_schema::check(value, draft, "")?;
+    fn compile(
+        text: &str,
+        value: &Value,
+        draft: Draft,
+        scope: Scope,
+        strictness: Strictness,
+    ) -> Result<Self, SchemaError> {
+        let mut document = reduction::reduce(value, draft, scope, strictness)?;
+        meta_schema::check(value, draft, "", strictness)?;
         document.referred_nodes = reach::check(&document)?;
         let document = document.without_trivial_links();
         let rates = Rates::of(&document);
@@ -95,8 +124,14 @@ impl Schema {
             pointer: String::new(),
             message: bounded(message),
         };
-        let targets = engine::compile_targets(&document).map_err(refuse)?;
-        let validator = engine::compile(&document.root, draft, &targets).map_err(refuse)?;
+        let (targets, validator) = match &document.unsupported_pattern {
+            Some(error) => (Arc::default(), Err(error.clone())),
+            None => {
+                let targets = engine::compile_targets(&document).map_err(refuse)?;
+                let validator = engine::compile(&document.root, draft, &targets).map_err(refuse)?;
+                (targets, Ok(validator))
+            }
+        };
         Ok(Self {
             text: text.to_owned(),
             references_bytes: 0,
@@ -104,7 +139,18 @@ impl Schema {
             targets,
             validator,
             rates,
+            strictness,
         })
+    }
+
+    /// Why the schema can be compared with others, but refuses every payload.
+    pub fn limitation(&self) -> Option<&SchemaError> {
+        self.validator.as_ref().err()
+    }
+
+    /// Whether nodes that support only format level 3 cannot parse the schema.
+    pub fn needs_format_level_4(&self) -> bool {
+        self.strictness == Strictness::Relaxed
     }
 
     /// Validates a payload, which must be one JSON value. Returns up to `VIOLATIONS_MAX` violations for a small
@@ -119,6 +165,10 @@ impl Schema {
                 message,
             }])
         };
+        let validator = self
+            .validator
+            .as_ref()
+            .map_err(Violations::of_unusable_schema)?;
         let value: Value =
             serde_json::from_slice(payload).map_err(|error| refuse("json", bounded(error)))?;
         let is_counted = payload.len().saturating_mul(self.weight()) > UNCOUNTED_MAX;
@@ -131,7 +181,7 @@ impl Schema {
             return Err(refuse("cost", message));
         }
         let violations = targets::run(|| {
-            if self.validator.is_valid(&value) {
+            if validator.is_valid(&value) {
                 return Vec::new();
             }
             let cost = cost.unwrap_or_else(|| self.rates.cost(&value));
@@ -142,7 +192,7 @@ impl Schema {
             let is_listed =
                 payload.len() <= LISTED_PAYLOAD_BYTES_MAX && cost.steps <= LISTED_STEPS_MAX;
             let violations_max = if is_listed { VIOLATIONS_MAX } else { 1 };
-            violation::list(&self.validator, &self.targets, &value, violations_max)
+            violation::list(validator, &self.targets, &value, violations_max)
         });
         match violations {
             Ok(violations) if violations.is_empty() => Ok(()),
@@ -222,11 +272,26 @@ impl fmt::Debug for Schema {
 }
 
 /// Parses one document within the limits of size. Its values are added to `nodes`.
-fn parse_document(text: &str, nodes: &mut usize) -> Result<Value, SchemaError> {
-    if text.len() > SCHEMA_BYTES_MAX {
+fn parse_document(
+    text: &str,
+    nodes: &mut usize,
+    strictness: Strictness,
+) -> Result<Value, SchemaError> {
+    let text_bytes_max = match strictness {
+        Strictness::Strict => SCHEMA_BYTES_MAX,
+        Strictness::Relaxed => SUBJECT_SCHEMA_BYTES_MAX,
+    };
+    if text.len() > text_bytes_max {
         return Err(SchemaError::TooLarge { bytes: text.len() });
     }
-    let value = parse_json(text)?;
+    let mut value = parse_json(text)?;
+    if strictness == Strictness::Relaxed {
+        relaxation::remove_ineffective(&mut value);
+        let bytes = value.to_string().len();
+        if bytes > SCHEMA_BYTES_MAX {
+            return Err(SchemaError::TooLarge { bytes });
+        }
+    }
     check_size(&value, "", 0, nodes)?;
     if !value.is_object() && !value.is_boolean() {
         return Err(SchemaError::NotASchema {

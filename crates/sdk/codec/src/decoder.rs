@@ -183,7 +183,7 @@ fn parse(
     let references: Vec<_> = dependencies
         .map(|dependency| (dependency.name.as_str(), dependency.text.as_str()))
         .collect();
-    match Schema::parse(schema_type, &source.text, &references) {
+    match Schema::parse_stored(schema_type, &source.text, &references) {
         Ok(schema) => Ok(RegisteredSchema {
             id: SchemaId::new(identified.id),
             schema,

@@ -52,12 +52,8 @@ pub(crate) fn same_encoding(first: (&Types, TypeId), second: (&Types, TypeId)) -
     true
 }
 
-/// The logical type and the scale, without which equal bytes are different values. As in Java, only a string is a logical type.
+/// The logical type and the scale, without which equal bytes are different values.
 fn meaning(current: &Type) -> (Option<&str>, Option<u16>) {
-    let logical_type = current
-        .properties
-        .iter()
-        .find(|(key, json)| key == "logicalType" && json.starts_with('"'));
     let scale = current.decimal.map(|decimal| decimal.scale);
-    (logical_type.map(|(_, value)| value.as_str()), scale)
+    (current.logical_type(), scale)
 }

@@ -8,4 +8,4 @@ mod warnings;
 pub(crate) use compatibility::incompatibilities;
 pub(crate) use encoding::same_encoding;
 pub use incompatibility::{Incompatibility, IncompatibilityKind};
-pub(crate) use warnings::warnings;
+pub(crate) use warnings::{ignored_decimals, warnings};

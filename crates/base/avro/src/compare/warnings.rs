@@ -1,10 +1,11 @@
-//! Changes that Avro calls compatible, although the reader gets wrong values or fails.
+//! Schemas and changes that Avro accepts, although the reader gets wrong values or fails.
 
 use std::collections::HashSet;
 
 use crate::encode::Encoder;
-use crate::limits::{AVRO_COMPARISON_STEPS_MAX, AVRO_FINDINGS_MAX};
-use crate::types::{Field, Kind, Record, TypeId, Types};
+use crate::json::excerpt;
+use crate::limits::{AVRO_COMPARISON_STEPS_MAX, AVRO_DECIMAL_DIGITS_MAX, AVRO_FINDINGS_MAX};
+use crate::types::{Field, Kind, Record, Type, TypeId, Types};
 
 /// The reader's field that has a type. `None` for the whole value.
 type Place<'a> = Option<(&'a Record, &'a Field)>;
@@ -70,8 +71,36 @@ pub(crate) fn warnings(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> Ve
                 read.scale
             ));
         }
+        if let (Some(read), Some(written)) =
+            (reader_type.logical_type(), writer_type.logical_type())
+            && read != written
+            && warnings.len() < AVRO_FINDINGS_MAX
+        {
+            warnings.push(format!(
+                "{} has the logical type {} for the writer and {} for the reader, and values are not converted; keep the logical type, or add a new field",
+                describe(place),
+                excerpt(written),
+                excerpt(read)
+            ));
+        }
     }
     warnings
+}
+
+pub(crate) fn ignored_decimals(types: &Types) -> Vec<String> {
+    let ignored = types
+        .iter()
+        .filter(|current| current.logical_type() == Some("decimal") && current.decimal.is_none());
+    let describe = |current: &Type| {
+        let attribute = |name| excerpt(current.property(name).unwrap_or("none"));
+        format!(
+            "the decimal with the precision {} and the scale {} is invalid, so it counts as {}; use bytes or a fixed type that is large enough, and numbers without quotes, with scale <= precision <= {AVRO_DECIMAL_DIGITS_MAX}",
+            attribute("precision"),
+            attribute("scale"),
+            current.kind.keyword()
+        )
+    };
+    ignored.take(AVRO_FINDINGS_MAX).map(describe).collect()
 }
 
 fn name_count(kind: &Kind) -> usize {

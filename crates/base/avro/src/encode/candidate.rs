@@ -2,7 +2,7 @@
 
 use flotilla_json::{Node, NodeKind};
 
-use super::Notation;
+use super::{Notation, integer};
 use crate::json;
 use crate::types::{Kind, Type, TypeId, Types};
 
@@ -30,6 +30,7 @@ enum Rank {
     SymbolWithoutWrapper,
     FixedWithoutWrapper,
     OptionalWrapper,
+    ConvertedInteger,
 }
 
 impl Candidate {
@@ -142,6 +143,10 @@ fn rank(branch: &Type, needs_wrapper: bool, node: &Node<'_>) -> Option<Rank> {
         }
         (Kind::Double, _) if is_number => Rank::General,
         (Kind::Float, _) if is_number => Rank::Converted,
+        (Kind::Int | Kind::Long, NodeKind::Double) => Rank::ConvertedInteger,
+        (Kind::Int | Kind::Long, NodeKind::Text) if integer::text_example(branch).is_some() => {
+            Rank::ConvertedInteger
+        }
         _ if is_number && is_decimal => Rank::Binary,
         _ => return None,
     })

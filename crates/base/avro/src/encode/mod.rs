@@ -5,6 +5,7 @@
 
 mod candidate;
 mod error;
+mod integer;
 mod scalar;
 
 use std::collections::HashMap;
@@ -28,6 +29,8 @@ pub(crate) struct Encoder<'a> {
     /// For a union and the address of a value's text: the branch that fits, if any.
     choices: HashMap<(TypeId, usize), Option<Candidate>>,
     steps_left: usize,
+    /// Whether integers can have their other notations.
+    converts_integers: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,10 +61,20 @@ pub(crate) fn from_json(types: &Types, root: TypeId, json: &[u8]) -> Result<Vec<
         return Err(EncodeErrorKind::TooManyValues.into());
     }
     let node = Node::parse(json).map_err(|error| EncodeErrorKind::NotJson(error.to_string()))?;
-    let mut encoder = Encoder::new(types, json.len());
-    let notation = Notation::Message;
-    encoder.value(root, &node, Context { notation, depth: 0 })?;
-    Ok(encoder.out)
+    let encode = |converts_integers| -> Result<Vec<u8>, EncodeError> {
+        let mut encoder = Encoder {
+            converts_integers,
+            ..Encoder::new(types, json.len())
+        };
+        let notation = Notation::Message;
+        encoder.value(root, &node, Context { notation, depth: 0 })?;
+        Ok(encoder.out)
+    };
+    // A branch of a union that needs a conversion must not compete with one that fits as it is.
+    match encode(false) {
+        Err(error) if !error.is_final() => encode(true),
+        result => result,
+    }
 }
 
 impl<'a> Encoder<'a> {
@@ -74,6 +87,7 @@ impl<'a> Encoder<'a> {
                 .saturating_mul(AVRO_STEPS_PER_BYTE)
                 .saturating_add(AVRO_ENCODING_STEPS_BASE)
                 .min(AVRO_ENCODING_STEPS_MAX),
+            converts_integers: false,
         }
     }
 
@@ -111,8 +125,14 @@ impl<'a> Encoder<'a> {
             }
             _ => {
                 self.spend(node.text.len() / BYTES_PER_STEP)?;
-                scalar::encode(&mut self.out, target, node, context.notation)
-                    .ok_or_else(|| mismatch(scalar::expectation(target), node))?;
+                let mut encoded = scalar::encode(&mut self.out, target, node, context.notation);
+                if encoded.is_none()
+                    && self.converts_integers
+                    && context.notation == Notation::Message
+                {
+                    encoded = scalar::encode_converted(&mut self.out, target, node);
+                }
+                encoded.ok_or_else(|| mismatch(scalar::expectation(target), node))?;
             }
         }
         if self.out.len() > AVRO_ENCODED_BYTES_MAX {

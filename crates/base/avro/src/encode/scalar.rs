@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flotilla_json::{Node, NodeKind};
 
-use super::Notation;
+use super::{Notation, integer};
 use crate::types::{Kind, Type};
 use crate::{json, write};
 
@@ -61,6 +61,16 @@ pub(super) fn encode(
     Some(())
 }
 
+/// Like [`encode`], for the other notations of an integer.
+pub(super) fn encode_converted(out: &mut Vec<u8>, target: &Type, node: &Node<'_>) -> Option<()> {
+    match target.kind {
+        Kind::Int => write::int(out, integer::convert(target, node)?.try_into().ok()?),
+        Kind::Long => write::long(out, integer::convert(target, node)?),
+        _ => return None,
+    }
+    Some(())
+}
+
 fn bytes(target: &Type, node: &Node<'_>, notation: Notation) -> Option<Vec<u8>> {
     if notation != Notation::Message {
         return json::text(node)?
@@ -83,6 +93,9 @@ pub(super) fn expectation(target: &Type) -> String {
         return format!(
             "a decimal with at most {whole_digits} digits before the point and {scale} after it"
         );
+    }
+    if let (Kind::Int | Kind::Long, Some(example)) = (&target.kind, integer::text_example(target)) {
+        return format!("an integer, or a string like {example:?}");
     }
     match &target.kind {
         Kind::Null => "null".to_owned(),

@@ -27,10 +27,6 @@ pub enum ParseError {
     NotJson(String),
     #[error("{0} is not a type; write a name, an object with \"type\", or an array for a union")]
     NotAType(String),
-    #[error(
-        "{0:?} cannot be the \"type\" of an object; use a primitive type, record, enum, array, map or fixed, or write the name of a type without an object around it"
-    )]
-    UnknownKind(String),
     #[error("the type {0:?} is not defined; define it, or add a reference to its schema")]
     Undefined(String),
     #[error(
@@ -69,4 +65,20 @@ pub enum ParseError {
     InField { field: String, error: Box<Self> },
     #[error("in the reference {name:?}: {error}")]
     InReference { name: String, error: Box<Self> },
+}
+
+impl ParseError {
+    /// Whether the schema may be valid, and only this crate cannot work with it.
+    pub fn is_unsupported(&self) -> bool {
+        match self {
+            Self::InField { error, .. } | Self::InReference { error, .. } => error.is_unsupported(),
+            Self::TooLarge
+            | Self::ReferencesTooLarge
+            | Self::TooManyParts
+            | Self::TooDeep
+            | Self::NameTooLong(_)
+            | Self::AmbiguousName => true,
+            _ => false,
+        }
+    }
 }

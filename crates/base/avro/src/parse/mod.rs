@@ -82,9 +82,11 @@ impl Parser {
             "fixed" => self.read_fixed(&object, namespace)?,
             "array" => Kind::Array(self.read_member(&object, "an array", "items", namespace)?),
             "map" => Kind::Map(self.read_member(&object, "a map", "values", namespace)?),
-            other => {
-                Kind::primitive(other).ok_or_else(|| ParseError::UnknownKind(excerpt(other)))?
-            }
+            other => match Kind::primitive(other) {
+                Some(kind) => kind,
+                // As in Java, the other attributes beside a name have no effect.
+                None => return self.find(other, namespace),
+            },
         };
         self.define(attributes::annotate(kind, &object))
     }
@@ -159,7 +161,8 @@ impl Parser {
             let id = self.read_type(node, namespace)?;
             let kind = &self.types[id].kind;
             // A placeholder has only the name by which it was used.
-            let label = match json::text(node) {
+            let written = json::text(node).or_else(|| Object::new(node)?.text("type"));
+            let label = match written {
                 Some(name) if kind.declaration().is_none() => name.into_owned(),
                 _ => kind.label().to_owned(),
             };

@@ -1,8 +1,10 @@
 //! The files that a schema can import without a reference. Confluent's serializers never register them.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use prost_reflect::DescriptorPool;
+use prost_types::FileDescriptorProto;
 
 pub(super) const DESCRIPTOR: &str = "google/protobuf/descriptor.proto";
 
@@ -150,4 +152,40 @@ pub(super) fn text(name: &str) -> Option<String> {
 pub(super) fn descriptor(name: &str) -> Option<Vec<u8>> {
     let file = DescriptorPool::global().get_file_by_name(name)?;
     Some(file.encode_to_vec())
+}
+
+/// The built-in files that declare the types of a file's fields.
+pub(super) fn files_used_by(file: &FileDescriptorProto) -> BTreeSet<String> {
+    let mut fields: Vec<_> = file.extension.iter().collect();
+    let mut messages: Vec<_> = file.message_type.iter().collect();
+    while let Some(message) = messages.pop() {
+        fields.extend(message.field.iter().chain(&message.extension));
+        messages.extend(&message.nested_type);
+    }
+    let methods = file.service.iter().flat_map(|service| &service.method);
+    let names = fields
+        .into_iter()
+        .flat_map(|field| [field.type_name(), field.extendee()])
+        .chain(methods.flat_map(|method| [method.input_type(), method.output_type()]));
+    let names: BTreeSet<_> = names.map(|name| name.trim_start_matches('.')).collect();
+    names.into_iter().filter_map(file_of).collect()
+}
+
+fn file_of(full_name: &str) -> Option<String> {
+    let pool = DescriptorPool::global();
+    if let Some(message) = pool.get_message_by_name(full_name) {
+        return Some(message.parent_file().name().to_owned());
+    }
+    if let Some(enumeration) = pool.get_enum_by_name(full_name) {
+        return Some(enumeration.parent_file().name().to_owned());
+    }
+    let (package, name) = full_name.rsplit_once('.')?;
+    let directory = package.replace('.', "/");
+    let (path, _) = FILES.iter().find(|(path, declarations)| {
+        let declares = |keyword| declarations.contains(&format!("{keyword} {name} {{"));
+        path.rsplit_once('/')
+            .is_some_and(|(own, _)| own == directory)
+            && (declares("message") || declares("enum"))
+    })?;
+    Some((*path).to_owned())
 }

@@ -22,7 +22,7 @@ pub(super) enum Origin {
 }
 
 /// Counts over a schema and all its imports.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Declarations {
     count: usize,
     extension_count: usize,

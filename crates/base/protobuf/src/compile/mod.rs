@@ -41,29 +41,66 @@ pub(crate) struct Compiled {
     pub(crate) undefined_options: UndefinedOptions,
     /// The full names of the messages that `map<…>` and groups declare in a text, also in the imports.
     pub(crate) implicit_messages: HashSet<String>,
+    /// The imports for which there is no file, also those of other files. They count as empty.
+    pub(crate) missing_imports: Vec<String>,
 }
 
 impl Compiled {
+    /// Like Confluent's registry, this accepts a built-in type without its import, and adds the import.
     pub(crate) fn new(text: &str, references: &[(&str, &str)]) -> Result<Self, ParseError> {
         let mut declarations = Declarations::default();
-        let source = Source::read(text, &mut declarations)?;
+        let mut source = Source::read(text, &mut declarations)?;
+        let error = match Self::resolve(&source, text.len(), references, declarations.clone()) {
+            Ok(compiled) => return Ok(compiled),
+            Err(error) => error,
+        };
+        let file = FileDescriptorProto::decode(source.encoded.as_slice());
+        let mut lacking = built_in::files_used_by(&file.map_err(|_| ParseError::NotADescriptor)?);
+        for import in &source.imports {
+            lacking.remove(&import.name);
+        }
+        if lacking.is_empty() {
+            return Err(error);
+        }
+        let kind = ImportKind::Plain;
+        let lacking = lacking.into_iter().map(|name| Import { kind, name });
+        source.imports.extend(lacking);
+        Self::resolve(&source, text.len(), references, declarations)
+    }
+
+    fn resolve(
+        source: &Source,
+        text_bytes: usize,
+        references: &[(&str, &str)],
+        declarations: Declarations,
+    ) -> Result<Self, ParseError> {
         let mut compiler = Compiler {
             references,
             pool: built_in::base_pool(),
             declarations,
             exports: HashMap::from([(built_in::DESCRIPTOR.to_owned(), BTreeSet::new())]),
             open_files: Vec::new(),
-            total_bytes: text.len(),
+            total_bytes: text_bytes,
             implicit_messages: HashSet::new(),
             own_imports: &source.imports,
             unmatched_references: None,
+            missing_imports: Vec::new(),
         };
-        let undefined_options = compiler.add(OWN_NAME, &source)?;
+        let added = compiler.add(OWN_NAME, source);
+        // The probable cause of a name that cannot be resolved.
+        let undefined_options =
+            added.map_err(|error| match (error, compiler.missing_imports.first()) {
+                (ParseError::Invalid { .. }, Some(name)) => {
+                    ParseError::UnknownImport { name: name.clone() }
+                }
+                (error, _) => error,
+            })?;
         let file = compiler.pool.get_file_by_name(OWN_NAME);
         Ok(Self {
             file: file.expect("the file has been added"),
             implicit_messages: compiler.implicit_messages,
-            imports: source.imports,
+            missing_imports: compiler.missing_imports,
+            imports: source.imports.clone(),
             undefined_options,
         })
     }
@@ -99,6 +136,7 @@ struct Compiler<'a> {
     own_imports: &'a [Import],
     /// The references that no file imports by name, as public imports. Only an unknown import needs them.
     unmatched_references: Option<Vec<Import>>,
+    missing_imports: Vec<String>,
 }
 
 impl Compiler<'_> {
@@ -191,7 +229,7 @@ impl Compiler<'_> {
     }
 
     /// Confluent's registry finds types in all references, whatever their names. So an unknown import stands for
-    /// the references that no file imports by name.
+    /// the references that no file imports by name. There may be none, if the import is only needed for options.
     fn stand_in(&mut self, name: &str) -> Result<Source, ParseError> {
         let unmatched = match &self.unmatched_references {
             Some(unmatched) => unmatched,
@@ -203,8 +241,7 @@ impl Compiler<'_> {
         let mut imports = unmatched.clone();
         imports.retain(|import| !self.open_files.contains(&import.name));
         if imports.is_empty() {
-            let name = name.to_owned();
-            return Err(ParseError::UnknownImport { name });
+            self.missing_imports.push(name.to_owned());
         }
         Ok(Source::of_imports(imports))
     }

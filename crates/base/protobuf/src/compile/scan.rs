@@ -1,11 +1,14 @@
 //! A pass over the text before the parser sees it: it removes comments, and refuses what the parser cannot bound.
 
+use std::borrow::Cow;
+
 use crate::error::ParseError;
 use crate::limits::{PROTOBUF_SCHEMA_BYTES_MAX, PROTOBUF_SCHEMA_DEPTH_MAX};
 
 /// Returns the text in ASCII, with spaces in place of its comments. Its lines stay the same.
 pub(super) fn prepare(text: &str) -> Result<String, ParseError> {
-    let mut rest = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = with_line_feeds(text);
+    let mut rest = text.strip_prefix('\u{feff}').unwrap_or(&text);
     let mut prepared = String::with_capacity(rest.len());
     let mut shape = Shape::default();
     let mut previous = [""; 2];
@@ -35,6 +38,15 @@ pub(super) fn prepare(text: &str) -> Result<String, ParseError> {
         rest = after;
     }
     Ok(prepared)
+}
+
+/// Only a line feed ends a comment, so a file whose lines end with carriage returns alone would be one comment.
+fn with_line_feeds(text: &str) -> Cow<'_, str> {
+    if text.trim_end().contains('\n') {
+        Cow::Borrowed(text)
+    } else {
+        Cow::Owned(text.replace('\r', "\n"))
+    }
 }
 
 #[derive(Default)]

@@ -6,6 +6,8 @@
 //! The one for Java counts the messages in a text: there it sees explicit entries, but not `map<…>` or groups.
 //! So indexes can have two meanings, and then only the payload can exclude one.
 
+use std::fmt::Write;
+
 use super::validate::validate;
 use crate::error::{DecodeError, EncodeError};
 use crate::limits::PROTOBUF_SCHEMA_DEPTH_MAX;
@@ -74,6 +76,25 @@ pub(crate) fn find_by_name(table: &Table, name: &str) -> Result<(MessageId, Vec<
         });
     }
     Ok((id, encode(&indexes)))
+}
+
+/// A line for each message of the file, with its index among all messages and among those that the text declares.
+pub(crate) fn describe(table: &Table) -> String {
+    let mut lines = String::new();
+    let mut scopes = vec![&table.top_level];
+    while let Some(scope) = scopes.pop() {
+        let mut declared = 0;
+        for (index, id) in scope.iter().enumerate() {
+            let message = table.message(*id);
+            if !message.is_map_entry {
+                let name = &message.full_name;
+                writeln!(lines, "{name} {index} {declared}").expect("a string accepts every write");
+                scopes.push(&message.nested);
+            }
+            declared += usize::from(!message.is_implicit);
+        }
+    }
+    lines
 }
 
 fn find_by_local_name(table: &Table, name: &str) -> Option<(MessageId, Vec<usize>)> {

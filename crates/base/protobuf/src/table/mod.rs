@@ -141,6 +141,39 @@ impl Table {
         }
     }
 
+    /// Whether this table has all messages, fields and enum values of the other one, with the same names and types.
+    pub(crate) fn includes(&self, other: &Self) -> bool {
+        let messages = self.messages.iter();
+        let messages: HashMap<_, _> = messages.map(|own| (&own.full_name, own)).collect();
+        let enums: HashMap<_, _> = self.enums.iter().map(|own| (&own.full_name, own)).collect();
+        let has_field = |message: &Message, field: &Field| {
+            message.field(field.number).is_some_and(|(_, own)| {
+                own.name == field.name
+                    && own.label == field.label
+                    && self.kind_name(own.kind) == other.kind_name(field.kind)
+            })
+        };
+        let has_message = |message: &Message| {
+            messages.get(&message.full_name).is_some_and(|own| {
+                own.required.len() == message.required.len()
+                    && message.fields.iter().all(|field| has_field(own, field))
+            })
+        };
+        let has_enum = |enumeration: &Enum| {
+            enums.get(&enumeration.full_name).is_some_and(|own| {
+                let mut names = enumeration.names.iter();
+                names.all(|(number, name)| own.names.get(number) == Some(name))
+            })
+        };
+        let top_level = |table: &Self| -> Vec<String> {
+            let ids = table.top_level.iter();
+            ids.map(|id| table.message(*id).full_name.clone()).collect()
+        };
+        top_level(self).starts_with(&top_level(other))
+            && other.messages.iter().all(has_message)
+            && other.enums.iter().all(has_enum)
+    }
+
     pub(crate) fn memory_bytes(&self) -> usize {
         // A string in a map, with the overhead of both allocations.
         let entry_bytes = |name: &String| name.len() + 64;

@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
-use super::judge::Judge;
+use super::judge::{Judge, has_key};
 use super::types::TypeSet;
 use super::writer::Writer;
 use crate::Schema;
 use crate::bounded_text::bounded;
-use crate::document::nodes;
+use crate::document::{TARGET, nodes};
 use crate::pointer::join;
 use crate::validation::{engine, targets};
 
@@ -77,7 +77,16 @@ impl<'a> Judge<'a> {
             if !self.spend(10 * nodes(schema) as u64) {
                 return None;
             }
-            let compiled = engine::compile(schema, side.document().draft, side.targets()).ok();
+            // Such a schema has regular expressions that cannot run, and no compiled targets.
+            let is_excluded = side.limitation().is_some()
+                && ["pattern", "patternProperties", TARGET]
+                    .iter()
+                    .any(|key| has_key(schema, key));
+            let compiled = if is_excluded {
+                None
+            } else {
+                engine::compile(schema, side.document().draft, side.targets()).ok()
+            };
             self.validators.insert(key, compiled);
         }
         let validator = self.validators.get(&key)?.as_ref()?;

@@ -40,6 +40,8 @@ pub(super) struct Judge<'a> {
     pub(super) reader: &'a Schema,
     pub(super) writer: &'a Schema,
     pub(super) validators: HashMap<*const Value, Option<jsonschema::Validator>>,
+    /// The compiled regular expressions for the names of properties.
+    pub(super) patterns: HashMap<&'a str, Option<jsonschema::Validator>>,
     reads: Reads,
     /// Whether equal schemas always accept the same values. The drafts differ in the items that `unevaluatedItems`
     /// considers.
@@ -67,6 +69,7 @@ impl<'a> Judge<'a> {
             reader,
             writer,
             validators: HashMap::new(),
+            patterns: HashMap::new(),
             reads,
             equals_are_alike: drafts[0] == drafts[1] || looks_at_items == [false; 2],
             steps_left: SCHEMA_COMPARISON_STEPS_MAX,
@@ -370,7 +373,7 @@ fn mentions(document: &Document, keyword: &str) -> bool {
     document.schemas().any(|schema| has_key(schema, keyword))
 }
 
-fn has_key(schema: &Value, keyword: &str) -> bool {
+pub(super) fn has_key(schema: &Value, keyword: &str) -> bool {
     match schema {
         Value::Array(items) => items.iter().any(|item| has_key(item, keyword)),
         Value::Object(members) => {

@@ -1,12 +1,17 @@
 //! Compares objects: declared and required properties.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::judge::{Case, Judge};
 use super::side::{self, is_anything, place};
 use super::types::TypeSet;
 use super::values::Counts;
-use super::writer::{ObjectWriter, Writer};
+use super::writer::ObjectWriter;
+use crate::Schema;
+use crate::validation::engine;
+
+/// The size of a compiled regular expression that takes a step of the comparison for each byte of a name.
+const MATCHED_BYTES_A_STEP: u64 = 16 << 10;
 
 impl<'a> Judge<'a> {
     pub(super) fn reads_objects(&mut self, case: &Case<'_, 'a>) -> bool {
@@ -59,6 +64,10 @@ impl<'a> Judge<'a> {
                 return false;
             }
             let declared = side::property(case.reader, name);
+            // `reads_patterns` compares the value.
+            if declared.is_none() && additional.is_some() && self.has_pattern_for(case, name) {
+                continue;
+            }
             let closed = additional.is_some_and(|(value, _)| value == &Value::Bool(false));
             if declared.is_none() && closed {
                 is_read &= self.reads_removed(case, object, name);
@@ -104,17 +113,52 @@ impl<'a> Judge<'a> {
             return true;
         }
         let names = object.names();
-        let properties = side::map(case.reader, "properties")
-            .filter(|(name, _)| !names.contains(name.as_str()))
-            .map(|(name, schema)| (schema, place(case.at, &["properties", name])));
-        let additional = side::additional(case.reader)
-            .map(|(schema, keyword)| (schema, place(case.at, &[keyword])));
         let mut is_read = true;
-        for (schema, at) in properties.chain(additional) {
-            let mut read = |value: &Writer<'a>| self.reads(schema, &at, value);
-            is_read &= values.iter().all(&mut read);
+        for (name, schema) in side::map(case.reader, "properties") {
+            if names.contains(name.as_str()) {
+                continue;
+            }
+            let at = place(case.at, &["properties", name]);
+            is_read &= values.iter().all(|(pattern, value)| {
+                pattern
+                    .is_some_and(|pattern| self.matches(self.writer, pattern, name) == Some(false))
+                    || self.reads(schema, &at, value)
+            });
+        }
+        if let Some((schema, keyword)) = side::additional(case.reader) {
+            let at = place(case.at, &[keyword]);
+            let own = case.reader.get("patternProperties");
+            is_read &= values.iter().all(|(pattern, value)| {
+                // The properties of a pattern that the reader has too are not additional.
+                own.zip(*pattern)
+                    .is_some_and(|(own, pattern)| own.get(pattern).is_some())
+                    || self.reads(schema, &at, value)
+            });
         }
         is_read
+    }
+
+    fn has_pattern_for(&mut self, case: &Case<'_, 'a>, name: &str) -> bool {
+        side::map(case.reader, "patternProperties")
+            .any(|(pattern, _)| self.matches(self.reader, pattern, name) == Some(true))
+    }
+
+    /// Whether a regular expression of the schema `side` matches a name. `None` if it cannot run, or is too expensive.
+    fn matches(&mut self, side: &Schema, pattern: &'a str, name: &str) -> Option<bool> {
+        let document = side.document();
+        let program_bytes = *document.programs.get(pattern)?;
+        if !self.spend(1 + name.len() as u64 * program_bytes as u64 / MATCHED_BYTES_A_STEP) {
+            return None;
+        }
+        let compiled = self.patterns.entry(pattern).or_insert_with(|| {
+            engine::compile(
+                &json!({ "pattern": pattern }),
+                document.draft,
+                side.targets(),
+            )
+            .ok()
+        });
+        Some(compiled.as_ref()?.is_valid(&Value::from(name)))
     }
 
     /// Compares the properties that an open writer allows without declaring them.

@@ -297,6 +297,14 @@ fn rest_at<'a>(schema: &'a Keywords, at: &str, draft: Draft) -> Option<Placed<'a
     side::rest(schema, draft).map(|(rest, keyword)| (rest, place(at, &[keyword])))
 }
 
+/// A schema for properties without a declared name.
+struct Rule<'a> {
+    placed: Placed<'a>,
+    holds: bool,
+    /// What their names match. `None` for any name.
+    pattern: Option<&'a str>,
+}
+
 /// A writer of objects.
 pub(super) struct ObjectWriter<'w, 'a> {
     writer: &'w Writer<'a>,
@@ -359,7 +367,7 @@ impl<'a> ObjectWriter<'_, 'a> {
                 None => {}
             }
         }
-        for (placed, holds) in self.declared_by_rule() {
+        for Rule { placed, holds, .. } in self.declared_by_rule() {
             let mut value = base.clone();
             if holds {
                 value.add(placed);
@@ -369,11 +377,11 @@ impl<'a> ObjectWriter<'_, 'a> {
         values
     }
 
-    /// The possible writers for the values of properties that are not declared by name.
-    pub(super) fn undeclared(&self) -> Vec<Writer<'a>> {
+    /// The possible writers for the values of properties that are not declared by name, each with the pattern of their names.
+    pub(super) fn undeclared(&self) -> Vec<(Option<&'a str>, Writer<'a>)> {
         let anything = Writer::of_anything(self.writer.document);
         if self.is_free {
-            return vec![anything];
+            return vec![(None, anything)];
         }
         let is_closed = self.writer.members.iter().any(|member| {
             let additional = side::additional(member.schema);
@@ -384,15 +392,15 @@ impl<'a> ObjectWriter<'_, 'a> {
             return Vec::new();
         }
         let rules = self.declared_by_rule();
-        let follow = |(placed, holds): (Placed<'a>, bool)| {
+        let follow = |rule: Rule<'a>| {
             let mut value = anything.clone();
-            for (other, holds) in self.declared_by_rule() {
-                value.hint(other, holds);
+            for other in self.declared_by_rule() {
+                value.hint(other.placed, other.holds);
             }
-            if holds {
-                value.add(placed);
+            if rule.holds {
+                value.add(rule.placed);
             }
-            value
+            (rule.pattern, value)
         };
         rules.into_iter().map(follow).collect()
     }
@@ -410,7 +418,7 @@ impl<'a> ObjectWriter<'_, 'a> {
     /// The schemas of members and hints for the value of `name`.
     fn value_of(&self, name: &str) -> Writer<'a> {
         let mut value = Writer::of_anything(self.writer.document);
-        for (placed, holds) in self.declared_by_rule() {
+        for Rule { placed, holds, .. } in self.declared_by_rule() {
             value.hint(placed, holds);
         }
         for hint in &self.hints {
@@ -433,7 +441,7 @@ impl<'a> ObjectWriter<'_, 'a> {
 
     /// The schemas for properties without a declared name: those of patterns, and of `additionalProperties` other
     /// than `true`.
-    fn declared_by_rule(&self) -> Vec<(Placed<'a>, bool)> {
+    fn declared_by_rule(&self) -> Vec<Rule<'a>> {
         let mut rules = Vec::new();
         let members = self
             .writer
@@ -446,13 +454,21 @@ impl<'a> ObjectWriter<'_, 'a> {
             .map(|hint| (hint.schema, &hint.at, hint.holds));
         for (schema, at, holds) in members.chain(hints) {
             for (pattern, value) in side::map(schema, "patternProperties") {
-                rules.push(((value, place(at, &["patternProperties", pattern])), holds));
+                rules.push(Rule {
+                    placed: (value, place(at, &["patternProperties", pattern])),
+                    holds,
+                    pattern: Some(pattern),
+                });
             }
             for keyword in ["additionalProperties", "unevaluatedProperties"] {
                 if let Some(value @ Value::Object(keywords)) = schema.get(keyword)
                     && !keywords.is_empty()
                 {
-                    rules.push(((value, place(at, &[keyword])), holds));
+                    rules.push(Rule {
+                        placed: (value, place(at, &[keyword])),
+                        holds,
+                        pattern: None,
+                    });
                 }
             }
         }

@@ -18,7 +18,7 @@ pub struct Violation {
     /// JSON pointer to the value in the payload; empty for the whole payload.
     pub pointer: String,
     /// The keyword of the rule, `json` if the payload is not valid JSON, `cost` if it is too expensive to validate, or
-    /// `schema` if it is too expensive to find the rule.
+    /// `schema` if it is too expensive to find the rule, or if the schema cannot be used.
     pub keyword: String,
     /// A description in one line of limited length.
     pub message: String,
@@ -27,6 +27,17 @@ pub struct Violation {
 /// The violations of a payload, at most `VIOLATIONS_MAX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violations(pub Vec<Violation>);
+
+impl Violations {
+    /// The refusal of any payload by a schema that the registry stores, but nodes cannot work with.
+    pub fn of_unusable_schema(reason: impl fmt::Display) -> Self {
+        Self(vec![Violation {
+            pointer: String::new(),
+            keyword: "schema".to_owned(),
+            message: format!("nodes cannot check records with this schema: {reason}"),
+        }])
+    }
+}
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

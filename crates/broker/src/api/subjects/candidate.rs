@@ -2,27 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_formats::Schema;
+use flotilla_formats::{ParseError, Schema};
 use flotilla_protocol::{ApiError, v1};
+use flotilla_schema::limits::SUBJECT_SCHEMA_BYTES_MAX;
 use flotilla_state::metadata::{
-    NewSchema, SchemaDigest, SchemaReference, Subject, SubjectTable, SubjectVersion,
+    FormatLevel, NewSchema, SchemaDigest, SchemaReference, Subject, SubjectTable, SubjectVersion,
 };
-use flotilla_types::{ErrorCode, SchemaType, SubjectName};
+use flotilla_types::{ErrorCode, SchemaId, SchemaType, SubjectName};
 use sha2::{Digest, Sha256};
 
 use super::rights;
 use super::service::Registry;
-use crate::api::compiled_schemas::{dependencies, texts_of};
+use crate::api::compiled_schemas::{Fingerprint, dependencies, require_schema, texts_of};
 use crate::core::compute::refuse_when_abandoned;
 use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
-use crate::limits::{
-    SUBJECT_REFERENCE_NAME_BYTES_MAX, SUBJECT_REFERENCES_MAX, SUBJECT_SCHEMA_BYTES_MAX,
-};
+use crate::limits::{SUBJECT_REFERENCE_NAME_BYTES_MAX, SUBJECT_REFERENCES_MAX};
 
-/// The number of versions among which a schema is looked for that is written differently.
-const EQUIVALENT_VERSIONS_MAX: usize = 32;
+/// From this format level on, the registry stores schemas that the nodes of earlier releases cannot parse.
+const ALL_SCHEMAS_LEVEL: FormatLevel = FormatLevel::new(4);
+/// Maximum number of warnings about a schema itself.
+const OWN_WARNINGS_MAX: usize = 10;
 
 /// A schema whose references exist, and that is not parsed yet.
 pub(super) struct ResolvedSource {
@@ -35,6 +36,14 @@ pub(super) struct Candidate {
     pub(super) parsed: Schema,
     /// As it would be stored.
     pub(super) schema: NewSchema,
+    normalizes: bool,
+}
+
+/// A reference that does not count, because an earlier one has its name and another schema.
+struct HiddenReference<'a> {
+    name: &'a str,
+    id: SchemaId,
+    first: SchemaId,
 }
 
 /// Whether softly deleted versions count.
@@ -102,7 +111,7 @@ impl ResolvedSource {
         })
     }
 
-    /// This can take long.
+    /// Accepts an invalid schema too, because the registry can have it from an import. This can take long.
     pub(super) fn parse(
         mut self,
         table: &SubjectTable,
@@ -112,7 +121,7 @@ impl ResolvedSource {
             (self.references).sort_by(|one, other| one.name.cmp(&other.name));
         }
         let dependencies = dependencies(table, &self.references)?;
-        let parsed = Schema::parse(self.schema_type, &self.text, &texts_of(&dependencies));
+        let parsed = Schema::parse_stored(self.schema_type, &self.text, &texts_of(&dependencies));
         let parsed = parsed.map_err(|error| invalid(&error.to_string()))?;
         let text = if normalizes {
             parsed.normalized_text()
@@ -120,10 +129,8 @@ impl ResolvedSource {
             parsed.canonical_text()
         };
         if text.len() > SUBJECT_SCHEMA_BYTES_MAX {
-            return Err(invalid(&format!(
-                "the schema would be stored with {} bytes; the maximum is {SUBJECT_SCHEMA_BYTES_MAX}: divide it with references",
-                text.len()
-            )));
+            let bytes = text.len();
+            return Err(invalid(&ParseError::TooLarge { bytes }.to_string()));
         }
         let schema = NewSchema {
             digest: digest(table, self.schema_type, &text, &self.references),
@@ -131,13 +138,17 @@ impl ResolvedSource {
             text: text.into(),
             references: self.references,
         };
-        Ok(Candidate { parsed, schema })
+        Ok(Candidate {
+            parsed,
+            schema,
+            normalizes,
+        })
     }
 }
 
 impl Candidate {
-    /// The version with this schema. Serializers print a schema in their own way, so a recent version also counts if it is
-    /// the same after normalization. This can take long.
+    /// The version with this text and these references, or else the latest one with the same resolved form. Serializers print a
+    /// schema in their own way, and may write its references out. This can take long.
     pub(super) fn find_in(
         &self,
         registry: &Registry,
@@ -150,22 +161,48 @@ impl Candidate {
         if let Some(version) = versions.clone().find(|one| ids.contains(&one.id)) {
             return Ok(Some(*version));
         }
-        let normalized = self.parsed.normalized_text();
-        for version in versions.take(EQUIVALENT_VERSIONS_MAX) {
+        let table = &registry.table;
+        let texts = texts_of(&dependencies(table, &self.schema.references)?);
+        let form = self.parsed.resolved_form(&texts);
+        let mut own = vec![Fingerprint::of(&form)];
+        if self.normalizes && self.schema.schema_type == SchemaType::Protobuf {
+            // Normalizing can change the positions of messages.
+            own.push(Fingerprint::of(
+                &self.parse_stored_text(table)?.resolved_form(&texts),
+            ));
+        }
+        let is_complete = form.includes_references
+            && hidden_references(table, &self.schema.references)?.is_empty();
+        for version in versions {
             refuse_when_abandoned()?;
-            let is_comparable = registry.table.schema(version.id).is_some_and(|stored| {
-                stored.schema_type == self.schema.schema_type
-                    && targets(&stored.references) == targets(&self.schema.references)
-            });
-            if !is_comparable {
-                continue;
-            }
-            let stored = registry.compiled.compile(&registry.table, version.id)?;
-            if stored.normalized_text() == normalized {
+            let stored = require_schema(table, version.id)?;
+            if stored.schema_type == self.schema.schema_type
+                && own.contains(&registry.compiled.fingerprint(table, stored)?)
+                && (is_complete
+                    || resolved_references(registry, &stored.references)?
+                        == resolved_references(registry, &self.schema.references)?)
+            {
                 return Ok(Some(*version));
             }
         }
         Ok(None)
+    }
+
+    /// Only an import adds an invalid schema.
+    pub(super) fn refuse_invalid(&self) -> Result<(), ApiError> {
+        match self.parsed.invalidity() {
+            Some(error) => Err(invalid(&error.to_string())),
+            None => Ok(()),
+        }
+    }
+
+    /// What the author of a new version should know about the schema itself.
+    pub(super) fn warnings(&self, table: &SubjectTable) -> Result<Vec<String>, ApiError> {
+        let hidden = hidden_references(table, &self.schema.references)?;
+        let mut warnings = self.parsed.own_warnings();
+        warnings.extend(hidden.iter().map(HiddenReference::describe));
+        let warnings = warnings.iter().take(OWN_WARNINGS_MAX);
+        Ok(warnings.map(|text| errors::shortened(text)).collect())
     }
 
     /// Avro's bytes have no field numbers, so readers that choose another version of a referenced type would misread them. This can
@@ -178,38 +215,51 @@ impl Candidate {
             return Ok(());
         }
         let table = &registry.table;
-        let used = dependencies(table, &self.schema.references)?;
-        let used: BTreeMap<_, _> = used.into_iter().collect();
-        let indirect = used.values().flat_map(|schema| &schema.references);
-        for reference in self.schema.references.iter().chain(indirect) {
-            let Some(other) = used
-                .get(&*reference.name)
-                .filter(|other| other.id != reference.id)
-            else {
-                continue;
-            };
+        for hidden in hidden_references(table, &self.schema.references)? {
             refuse_when_abandoned()?;
-            let own = registry.compiled.compile(table, reference.id)?;
-            if !own.same_encoding(&*registry.compiled.compile(table, other.id)?) {
-                return Err(invalid(&format!(
-                    "the references lead to two versions of {}, with the ids {} and {}: let all of them refer to the same version",
-                    reference.name, other.id, reference.id
-                )));
+            let own = registry.compiled.compile(table, hidden.id)?;
+            if !own.same_encoding(&*registry.compiled.compile(table, hidden.first)?) {
+                return Err(invalid(&hidden.describe()));
             }
         }
         Ok(())
     }
 
-    /// Fails unless the stored text can be parsed again. Otherwise no record with its id could be read. This can take long.
-    pub(super) fn verify_stored_text(&self, table: &SubjectTable) -> Result<(), ApiError> {
-        let dependencies = dependencies(table, &self.schema.references)?;
-        let texts = texts_of(&dependencies);
-        match Schema::parse(self.schema.schema_type, &self.schema.text, &texts) {
-            Ok(_) => Ok(()),
-            Err(error) => Err(invalid(&format!(
-                "the schema is refused in the form in which it would be stored: {error}"
-            ))),
+    /// Fails unless all nodes can parse the stored text again. Otherwise no record with its id could be read. This can take long.
+    pub(super) fn verify_stored_text(
+        &self,
+        table: &SubjectTable,
+        level: FormatLevel,
+    ) -> Result<(), ApiError> {
+        let stored = self.parse_stored_text(table)?;
+        if let (Some(error), None) = (stored.incomparability(), self.parsed.incomparability()) {
+            return Err(refused_as_stored(error));
         }
+        if stored.needs_format_level_4() && level < ALL_SCHEMAS_LEVEL {
+            let mut reasons = stored.own_warnings();
+            reasons.insert(
+                0,
+                "nodes of the earlier release cannot parse the schema: upgrade all nodes to format level 4".to_owned(),
+            );
+            return Err(invalid(&reasons.join("; ")));
+        }
+        Ok(())
+    }
+
+    fn parse_stored_text(&self, table: &SubjectTable) -> Result<Schema, ApiError> {
+        let texts = texts_of(&dependencies(table, &self.schema.references)?);
+        let stored = Schema::parse_stored(self.schema.schema_type, &self.schema.text, &texts);
+        stored.map_err(|error| refused_as_stored(&error))
+    }
+}
+
+impl HiddenReference<'_> {
+    fn describe(&self) -> String {
+        let Self { name, id, first } = self;
+        format!(
+            "the references lead to two versions of {name}, with the ids {first} and {id}, and readers use only one: let all of \
+             them refer to the same version"
+        )
     }
 }
 
@@ -223,11 +273,50 @@ impl Deleted {
     }
 }
 
-fn targets(references: &[SchemaReference]) -> BTreeSet<(&str, &SubjectName, u32)> {
-    let references = references.iter();
-    references
-        .map(|reference| (&*reference.name, &reference.subject, reference.version))
-        .collect()
+fn hidden_references<'a>(
+    table: &'a SubjectTable,
+    references: &'a [SchemaReference],
+) -> Result<Vec<HiddenReference<'a>>, ApiError> {
+    let mut first_with_name = BTreeMap::new();
+    for (name, schema) in dependencies(table, references)? {
+        first_with_name.entry(name).or_insert(schema);
+    }
+    let indirect = first_with_name
+        .values()
+        .flat_map(|&schema| &schema.references);
+    let mut hidden = BTreeMap::new();
+    for reference in references.iter().chain(indirect) {
+        let name = reference.name.as_str();
+        let id = reference.id;
+        if let Some(first) = first_with_name.get(name).map(|schema| schema.id)
+            && first != id
+        {
+            hidden.insert((name, id), HiddenReference { name, id, first });
+        }
+    }
+    Ok(hidden.into_values().collect())
+}
+
+/// The resolved forms of all schemas that the references lead to, by name. The one that counts is the first.
+fn resolved_references<'a>(
+    registry: &'a Registry,
+    references: &'a [SchemaReference],
+) -> Result<BTreeMap<&'a str, Vec<Fingerprint>>, ApiError> {
+    let table = &registry.table;
+    let mut schemas = dependencies(table, references)?;
+    for hidden in hidden_references(table, references)? {
+        schemas.push((hidden.name, require_schema(table, hidden.id)?));
+    }
+    let mut resolved: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (name, schema) in schemas {
+        refuse_when_abandoned()?;
+        let fingerprint = registry.compiled.fingerprint(table, schema)?;
+        let known = resolved.entry(name).or_default();
+        if !known.contains(&fingerprint) {
+            known.push(fingerprint);
+        }
+    }
+    Ok(resolved)
 }
 
 /// Digests are stored and compared between clusters, so this must never change.
@@ -253,6 +342,12 @@ fn digest(
         }
     }
     SchemaDigest::from_bytes(hash.finalize().into())
+}
+
+fn refused_as_stored(error: &ParseError) -> ApiError {
+    invalid(&format!(
+        "the schema is refused in the form in which it would be stored: {error}"
+    ))
 }
 
 fn invalid(message: &str) -> ApiError {

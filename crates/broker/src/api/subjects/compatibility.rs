@@ -43,6 +43,13 @@ pub(super) fn compare(
         refuse_when_abandoned()?;
         let old = registry.compiled.compile(&registry.table, version.id)?;
         let number = version.number;
+        if let Some(reason) = new.incomparability().or_else(|| old.incomparability())
+            && comparison.warnings.len() < FINDINGS_MAX
+        {
+            comparison.warnings.push(errors::shortened(&format!(
+                "the compatibility with version {number} is not checked, because nodes cannot parse one of the schemas: {reason}"
+            )));
+        }
         if level.is_backward() {
             comparison.add(new, &old, &format!("the new schema reads version {number}"));
         }

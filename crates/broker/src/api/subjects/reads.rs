@@ -12,7 +12,7 @@ use super::service::{Registry, SubjectService, compute_until, deadline};
 use super::{messages, rights};
 use crate::api::compiled_schemas::{dependencies, ids_of, require_schema, unknown_schema};
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
-use crate::core::errors::from_subject_rejection;
+use crate::core::errors::{self, from_subject_rejection};
 use crate::core::majority;
 use crate::core::origin::Origin;
 
@@ -171,9 +171,12 @@ impl LocalCall for v1::FindSubjectVersionRequest {
         let deleted = Deleted::included_if(self.include_deleted);
         let searched = registry.clone();
         let find = move || {
-            source
-                .parse(&searched.table, normalizes)?
-                .find_in(&searched, &subject, deleted)
+            let candidate = source.parse(&searched.table, normalizes)?;
+            let found = candidate.find_in(&searched, &subject, deleted)?;
+            if found.is_none() {
+                candidate.refuse_invalid()?;
+            }
+            Ok(found)
         };
         let version = compute_until(&origin, deadline(), find)
             .await?
@@ -221,7 +224,12 @@ impl LocalCall for v1::CheckSubjectVersionRequest {
         let normalizes = self.normalize || settings.normalizes();
         let check = move || {
             let candidate = source.parse(&registry.table, normalizes)?;
-            compare(&registry, &candidate.parsed, &versions, level)
+            candidate.refuse_invalid()?;
+            let mut comparison = compare(&registry, &candidate.parsed, &versions, level)?;
+            comparison
+                .warnings
+                .splice(..0, candidate.warnings(&registry.table)?);
+            Ok(comparison)
         };
         let comparison = compute_until(&origin, deadline(), check).await?;
         Ok(v1::CheckSubjectVersionResponse {
@@ -297,10 +305,16 @@ async fn schema_message(
     if is_serialized && require_schema(&registry.table, id)?.schema_type == SchemaType::Protobuf {
         let registry = registry.clone();
         let serialize = move || {
-            Ok(registry
-                .compiled
-                .compile(&registry.table, id)?
-                .serialized_text())
+            let schema = registry.compiled.compile(&registry.table, id)?;
+            if let Some(reason) = schema.incomparability() {
+                let message =
+                    format!("schema {id} has no descriptor, so request its text: {reason}");
+                return Err(ApiError::new(
+                    ErrorCode::SchemaInvalid,
+                    errors::shortened(&message),
+                ));
+            }
+            Ok(schema.serialized_text())
         };
         let serialized = compute_until(origin, deadline(), serialize).await?;
         if let Some((source, text)) = message.source.as_mut().zip(serialized) {

@@ -113,6 +113,7 @@ async fn plan(
     let payer = service.payer(origin);
     let now = service.node.now();
     let expected = request.version;
+    let format_level = service.node.settled_format_level().await;
     compute_until(origin, deadline, move || {
         let candidate = source.parse(&registry.table, normalizes)?;
         let subject = registry.table.subject(&name);
@@ -122,6 +123,7 @@ async fn plan(
             require_number(&name, expected, version.number)?;
             return Ok(Plan::Exists(version));
         }
+        candidate.refuse_invalid()?;
         let mode = settings.mode();
         if mode != SubjectMode::ReadWrite {
             let subject = Some(name);
@@ -148,7 +150,8 @@ async fn plan(
             comparison.warnings.push(message);
         }
         candidate.refuse_two_versions_of_a_type(&registry)?;
-        candidate.verify_stored_text(&registry.table)?;
+        candidate.verify_stored_text(&registry.table, format_level)?;
+        comparison.warnings.splice(..0, candidate.warnings(&registry.table)?);
         let registration = Registration {
             revision: subject.map_or(0, |subject| subject.revision),
             subject: name,
@@ -229,9 +232,10 @@ impl LocalCall for v1::ImportSubjectVersionRequest {
             let source =
                 ResolvedSource::new(&service.node, &origin, &before, source, Deleted::Included)?;
             let table = before.clone();
+            let format_level = service.node.settled_format_level().await;
             let parse = move || {
                 let candidate = source.parse(&table, false)?;
-                candidate.verify_stored_text(&table)?;
+                candidate.verify_stored_text(&table, format_level)?;
                 Ok(candidate.schema)
             };
             let import = Import {

@@ -16,6 +16,8 @@ pub(super) struct Catalog {
     pub(super) schemas: BTreeMap<SchemaId, Schema>,
     /// What cannot be imported, each with its reason.
     pub(super) unsupported: Vec<String>,
+    /// The schemas that are imported, although nodes cannot work with them, each with its reason.
+    pub(super) limitations: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

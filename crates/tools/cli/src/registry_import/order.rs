@@ -7,7 +7,7 @@ use flotilla_types::{ErrorChain, SchemaId, SchemaType};
 
 use super::catalog::{Catalog, Schema, VersionName};
 
-/// The versions whose schemas are valid here, each after those that it refers to. The others are added to `unsupported`.
+/// The versions whose schemas can be stored here, each after those that it refers to. The others are added to `unsupported`.
 pub(super) async fn importable(catalog: &mut Catalog) -> Vec<VersionName> {
     let mut order = Vec::new();
     let mut accepted = BTreeSet::new();
@@ -25,11 +25,16 @@ pub(super) async fn importable(catalog: &mut Catalog) -> Vec<VersionName> {
         if !valid_ids.contains(&id) {
             // Parsing many schemas takes long, and an interruption must be noticed.
             tokio::task::yield_now().await;
-            if let Err(error) = parse(catalog, id) {
-                catalog
-                    .unsupported
-                    .push(format!("{name}: {}", ErrorChain(&error)));
-                continue;
+            match parse(catalog, id) {
+                Ok(schema) => {
+                    let warning = schema.limitation().map(|text| format!("{name}: {text}"));
+                    catalog.limitations.extend(warning);
+                }
+                Err(error) => {
+                    let omission = format!("{name}: {}", ErrorChain(&error));
+                    catalog.unsupported.push(omission);
+                    continue;
+                }
             }
         }
         valid_ids.insert(id);
@@ -47,7 +52,7 @@ pub(super) fn parse(
     let schema = &catalog.schemas[&id];
     let schema_type = SchemaType::parse(&schema.source.schema_type)
         .expect("invariant: the download has checked it");
-    flotilla_formats::Schema::parse(
+    flotilla_formats::Schema::parse_stored(
         schema_type,
         &schema.source.text,
         &dependencies(catalog, schema),
@@ -55,10 +60,13 @@ pub(super) fn parse(
 }
 
 /// The names and the texts of all schemas that `schema` refers to, directly or not. Each follows those that it refers to.
+/// As in the cluster, only Protobuf gets several with one name.
 fn dependencies<'a>(catalog: &'a Catalog, schema: &'a Schema) -> Vec<(&'a str, &'a str)> {
     let references_of = |schema: &'a Schema| schema.source.references.iter().zip(&schema.targets);
     let mut dependencies = Vec::new();
     let mut visited = BTreeSet::new();
+    let is_protobuf =
+        SchemaType::parse(&schema.source.schema_type).is_ok_and(|own| own == SchemaType::Protobuf);
     let mut path = vec![(None, references_of(schema))];
     while let Some((dependency, references)) = path.last_mut() {
         let Some((reference, target)) = references.next() else {
@@ -67,7 +75,7 @@ fn dependencies<'a>(catalog: &'a Catalog, schema: &'a Schema) -> Vec<(&'a str, &
             continue;
         };
         let id = catalog.versions[target].id;
-        if visited.insert((&reference.name, id)) {
+        if visited.insert((&reference.name, is_protobuf.then_some(id))) {
             let referred = &catalog.schemas[&id];
             path.push((
                 Some((&*reference.name, &*referred.source.text)),

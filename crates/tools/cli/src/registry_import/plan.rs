@@ -54,6 +54,7 @@ pub(super) async fn plan(
         defaults: listed.defaults.unwrap_or_default(),
     };
     let mut plan = Plan::default();
+    plan.warnings.clone_from(&catalog.limitations);
     let ids: BTreeSet<_> = order.iter().map(|name| catalog.versions[name].id).collect();
     let total = ids.len();
     let checks = stream::iter(ids).map(|id| conflict_of(id, catalog, client));
