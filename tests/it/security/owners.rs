@@ -151,6 +151,8 @@ async fn subscriptions_work_with_the_rights_of_their_owners() {
     }
     let rights = ["consume topic:a.orders", "all group:*", "use secret:a-*"];
     let team = shared.key("a", &rights).await;
+    shared.run("acl deny key:a create topic:a.sealed*").await;
+    shared.run("acl deny key:a publish topic:a.ledger*").await;
 
     phase("a token creates a subscription by its scope and a claim");
     shared
@@ -186,6 +188,18 @@ async fn refuse_foreign_secrets_and_topics(team: &Client, endpoint: &Endpoint) {
             "secret:FLOTILLA_SECRET_B",
         ),
         ("a.taken", "paused", "false", "topic:a.taken_errors"),
+        (
+            "a.sealed",
+            "paused",
+            "false",
+            "create topic:a.sealed_errors",
+        ),
+        (
+            "a.ledger",
+            "paused",
+            "false",
+            "publish topic:a.ledger_errors",
+        ),
         ("scheduled", "paused", "false", "topic:scheduled_errors"),
     ] {
         let new = subscription(subscription_name, &orders, endpoint, &[(key, value)]);

@@ -38,7 +38,11 @@ impl Lookup<'_> {
                 registry: &registry,
                 deleted,
             };
-            search.with_any_metadata(&subject)
+            let found = search.with_any_metadata(&subject)?;
+            if found.is_none() {
+                candidate.refuse_invalid()?;
+            }
+            Ok(found)
         })
         .await
     }

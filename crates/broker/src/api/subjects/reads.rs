@@ -13,7 +13,7 @@ use super::service::{Registry, SubjectService, compute_until, deadline};
 use super::{messages, metadata, rights};
 use crate::api::compiled_schemas::{dependencies, ids_of, require_schema, unknown_schema};
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
-use crate::core::errors::from_subject_rejection;
+use crate::core::errors::{self, from_subject_rejection};
 use crate::core::majority;
 use crate::core::origin::Origin;
 
@@ -254,7 +254,12 @@ impl LocalCall for v1::CheckSubjectVersionRequest {
         let normalizes = self.normalize || settings.normalizes();
         let check = move || {
             let candidate = source.parse(&registry.table, normalizes)?;
-            compare(&registry, &candidate.parsed, &versions, level)
+            candidate.refuse_invalid()?;
+            let mut comparison = compare(&registry, &candidate.parsed, &versions, level)?;
+            comparison
+                .warnings
+                .splice(..0, candidate.warnings(&registry.table)?);
+            Ok(comparison)
         };
         let comparison = compute_until(&origin, deadline(), check).await?;
         Ok(v1::CheckSubjectVersionResponse {
@@ -331,10 +336,16 @@ async fn schema_message(
     if is_serialized && require_schema(&registry.table, id)?.schema_type == SchemaType::Protobuf {
         let registry = registry.clone();
         let serialize = move || {
-            Ok(registry
-                .compiled
-                .compile(&registry.table, id)?
-                .serialized_text())
+            let schema = registry.compiled.compile(&registry.table, id)?;
+            if let Some(reason) = schema.incomparability() {
+                let message =
+                    format!("schema {id} has no descriptor, so request its text: {reason}");
+                return Err(ApiError::new(
+                    ErrorCode::SchemaInvalid,
+                    errors::shortened(&message),
+                ));
+            }
+            Ok(schema.serialized_text())
         };
         let serialized = compute_until(origin, deadline(), serialize).await?;
         if let Some((source, text)) = message.source.as_mut().zip(serialized) {
