@@ -423,6 +423,11 @@ test-avro: ## Compare verdicts, texts and bytes with Java's Avro on 10,000 gener
 test-registry: dev ## Use the schema registry with its clients and serializers for Go, Java, Node.js and Python (needs Go 1.21 or newer)
 	@tests/registry/run $(BINARY)
 
+.PHONY: test-serializers
+test-serializers: dev ## Use Confluent's Java serializers with generated classes, references and each naming strategy (CONFLUENT_SOURCE= a clone of their repository)
+	@.ci/languages
+	@tests/registry/serializers/run $(BINARY) $(CONFLUENT_SOURCE)
+
 .PHONY: test-avro-capture
 test-avro-capture: dev ## Capture a table as Avro through an ALTER TABLE and a killed node, for Confluent's deserializer and a filtered subscription
 	@.ci/deps postgresql python3
