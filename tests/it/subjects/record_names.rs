@@ -1,7 +1,7 @@
 //! Subjects that are named after records, and imported files: validation, rights and restores.
 
 use flotilla_client::internal::subjects::{
-    self, FindSubjectVersionRequest, GetRegisteredSchemaRequest,
+    self, FindSubjectVersionRequest, GetRegisteredSchemaRequest, GetSubjectVersionRequest,
 };
 use flotilla_client::{Client, ClientError, ErrorCode, NewTopic, ProducerConfig, ProducerRecord};
 use flotilla_harness::phase::phase;
@@ -129,6 +129,11 @@ async fn subjects_of_records_follow_the_rules_and_the_validation_of_their_topic(
         ..Default::default()
     };
     subjects::call(&producer, find(8)).await.unwrap();
+    let latest = GetSubjectVersionRequest {
+        subject: "types/money".to_owned(),
+        ..Default::default()
+    };
+    subjects::call(&producer, latest).await.unwrap();
     assert!(is_denied(subjects::call(&producer, find(4)).await));
 }
 
@@ -176,13 +181,11 @@ async fn restore_brings_the_schemas_that_the_records_name() {
         )
         .await;
     let decoded = empty
-        .ends("consume copy --decode --count 1 --from earliest -o json", 0)
+        .ends("consume copy --decode --count 1 --from start -o json", 0)
         .await
         .stdout;
-    assert!(
-        decoded.contains("cents") && decoded.contains("id"),
-        "{decoded}"
-    );
+    assert_has(&decoded, r#""key":{"id":7}"#);
+    assert_has(&decoded, r#""value":{"cents":50}"#);
     for (subject, code) in [("copy-shop.Paid", 0), ("shop.Id", 0), ("shop.Unused", 4)] {
         empty.ends(&format!("subject show {subject}"), code).await;
     }

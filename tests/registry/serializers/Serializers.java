@@ -169,7 +169,7 @@ public class Serializers {
             consumer.assign(List.of(new TopicPartition(cell.topic, 0)));
             expect(consumer.poll(Duration.ofSeconds(30)).iterator().next().value(), format.order);
         }
-        String decoded = flotilla("consume", cell.topic, "--decode", "--count", "1", "--from", "earliest");
+        String decoded = flotilla("consume", cell.topic, "--decode", "--count", "1", "--from", "start");
         expect(decoded.contains("\"name\":\"rope\""), true);
     }
 

@@ -143,6 +143,7 @@ impl LocalCall for v1::GetSubjectVersionRequest {
         rights::allow_version(node, &origin, table, &name, self.version)?;
         let number = match self.version {
             None if !self.properties.is_empty() => {
+                rights::allow(node, &origin, AccessAction::Describe, &name)?;
                 Some(latest_with_properties(table, &name, &self)?)
             }
             number => number,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use flotilla_protocol::{ApiError, group_names};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{Subject, SubjectTable};
+use flotilla_state::metadata::{Subject, SubjectTable, SubjectVersion};
 use flotilla_types::{ErrorCode, SchemaId, SubjectName};
 
 use crate::core::audit::Change;
@@ -71,15 +71,33 @@ pub(super) fn allow_version(
     let Err(denial) = allow(node, origin, AccessAction::Describe, name) else {
         return Ok(());
     };
-    let subject = table.subject(name);
-    let Some(version) = number.and_then(|number| subject?.version(number)) else {
+    let Some(subject) = table.subject(name) else {
         return Err(denial);
     };
-    let mut referrers = table.referrers_of_version(name, version);
-    if referrers.any(|schema| sees_schema(node, origin, table, schema.id)) {
+    // Which version is the latest depends on whether deleted ones count.
+    let meant = match number {
+        Some(number) => [subject.version(number); 2],
+        None => [subject.versions.last(), subject.live_versions().next_back()],
+    };
+    let is_readable = |version: Option<&SubjectVersion>| {
+        version.is_some_and(|version| is_referenced(node, origin, table, name, version))
+    };
+    if meant.into_iter().all(is_readable) {
         return node.require_some_rule(origin);
     }
     Err(denial)
+}
+
+/// Whether a schema that the caller may read refers to this version.
+fn is_referenced(
+    node: &Node,
+    origin: &Origin,
+    table: &SubjectTable,
+    name: &SubjectName,
+    version: &SubjectVersion,
+) -> bool {
+    let mut referrers = table.referrers_of_version(name, version);
+    referrers.any(|schema| sees_schema(node, origin, table, schema.id))
 }
 
 /// The subject with only the versions that the caller may read. `None` if there are none.
@@ -91,10 +109,9 @@ pub(super) fn readable_part(
 ) -> Option<Subject> {
     let mut subject = table.subject(name)?.clone();
     if !sees(node, origin, name) {
-        subject.versions.retain(|version| {
-            let mut referrers = table.referrers_of_version(name, version);
-            referrers.any(|schema| sees_schema(node, origin, table, schema.id))
-        });
+        subject
+            .versions
+            .retain(|version| is_referenced(node, origin, table, name, version));
     }
     (!subject.versions.is_empty()).then_some(subject)
 }
