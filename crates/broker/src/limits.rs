@@ -122,12 +122,12 @@ pub(crate) const QUOTA_CALL_DELAY_MS_MAX: u64 = 1_000;
 /// Maximum memory of a node for reads from the archive, in bytes, and the same for writes. Each is at most 1/16 of its limit.
 pub(crate) const ARCHIVE_MEMORY_BYTES_MAX: usize = 128 << 20;
 
-/// Maximum size of a schema in the registry, in bytes.
-pub(crate) const SUBJECT_SCHEMA_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of references of one schema.
 pub(crate) const SUBJECT_REFERENCES_MAX: usize = 100;
 /// Maximum length of the name of a reference, in bytes.
 pub(crate) const SUBJECT_REFERENCE_NAME_BYTES_MAX: usize = 1_024;
+/// Maximum size of the metadata of a schema or of a setting, in bytes. Each entry counts 64 bytes more than its text.
+pub(crate) const SUBJECT_METADATA_BYTES_MAX: usize = 64 << 10;
 /// Maximum length of a chain of references.
 pub(crate) const SUBJECT_REFERENCE_DEPTH_MAX: usize = 16;
 /// Maximum number of schemas that one schema refers to, directly or not.

@@ -30,6 +30,7 @@ pub(super) async fn register(client: &Client, subject: &str, schema_type: &str, 
             schema_type: schema_type.to_owned(),
             text: text.to_owned(),
             references: Vec::new(),
+            metadata: None,
         }),
         ..RegisterSubjectVersionRequest::default()
     };

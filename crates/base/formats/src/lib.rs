@@ -11,7 +11,12 @@ mod json_schema;
 mod json_shape;
 mod message_type;
 mod part;
+mod resolved;
 mod schema;
+mod stored_only;
+
+#[cfg(test)]
+mod registry_test;
 
 pub use cache::Cache;
 pub use decimals::Decimals;
@@ -19,4 +24,5 @@ pub use error::{DecodeError, EncodeError, ParseError};
 pub use framing::{Framed, FramingError, SchemaKey, prefix};
 pub use message_type::MessageType;
 pub use part::Part;
+pub use resolved::ResolvedForm;
 pub use schema::{Schema, avro_body, avro_value};

@@ -11,6 +11,7 @@ use crate::filters::{self, Mismatches};
 use crate::findings::{Finding, Findings, Severity};
 use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
+use crate::validation::{self, DeletedSubject};
 use crate::{
     access_rules, conditions, nodes, placement, recoveries, takeover, topics, transactions,
     visibility, work,
@@ -28,6 +29,7 @@ pub struct Examination {
     undecoded_keys: Result<UndecodedKeys, ClientError>,
     mismatches: Result<Mismatches, ClientError>,
     second_queues: Result<SecondQueues, ClientError>,
+    deleted_subjects: Result<Vec<DeletedSubject>, ClientError>,
     /// `None` if the caller may not describe the cluster.
     archive: Option<Result<ArchiveDescription, ClientError>>,
     /// The kinds of things of which the caller may not describe all.
@@ -71,6 +73,7 @@ impl Examination {
         };
         let survey = survey?;
         Ok(Self {
+            deleted_subjects: Box::pin(validation::find(admin)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -99,6 +102,7 @@ impl Examination {
         );
         let survey = survey?;
         Ok(Self {
+            deleted_subjects: Box::pin(validation::find(admin)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -132,6 +136,10 @@ impl Examination {
             crate::quota::examine(&mut findings, usage);
         }
         topics::examine(&mut findings, survey);
+        validation::examine(
+            &mut findings,
+            self.deleted_subjects.as_deref().unwrap_or_default(),
+        );
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
@@ -186,6 +194,7 @@ impl Examination {
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),
             ("recoveries", survey.recoveries.as_ref().err()),
+            ("subjects", self.deleted_subjects.as_ref().err()),
             (
                 "quotas",
                 self.quota.as_ref().and_then(|quota| quota.as_ref().err()),
