@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use flotilla_client::internal::subjects::{
     self, ConfigureSubjectRequest, DeleteSubjectVersionsRequest, ImportSubjectVersionRequest,
 };
-use flotilla_client::{Client, ErrorReason};
+use flotilla_client::{Client, ErrorCode, ErrorReason};
 use flotilla_types::ErrorChain;
 
 use super::catalog::{Catalog, VersionName};
@@ -14,7 +14,7 @@ use super::progress::Progress;
 use crate::error::CommandError;
 
 /// The versions that the cluster refuses become conflicts of the plan. The plan cannot foresee all of them: the cluster does not show
-/// which schema a permanently deleted id has had.
+/// which schema a permanently deleted id has had, and only the cluster checks the limits of references.
 pub(super) async fn upload(
     plan: &mut Plan,
     catalog: &Catalog,
@@ -48,7 +48,10 @@ pub(super) async fn upload(
         match subjects::call(client, request).await {
             Ok(_) => {}
             // A second run would stop here again, and never import the others.
-            Err(error) if error.reason() == Some(ErrorReason::NotPermittedForSubject) => {
+            Err(error)
+                if error.reason() == Some(ErrorReason::NotPermittedForSubject)
+                    || error.code() == ErrorCode::SchemaInvalid =>
+            {
                 plan.conflicts
                     .push(format!("{name}: {}", ErrorChain(&error)));
                 refused.insert(name.clone());
