@@ -123,7 +123,7 @@ async fn resume(client: &Client) {
     set_paused(client, false).await;
 }
 
-async fn set_paused(client: &Client, paused: bool) {
+pub(super) async fn set_paused(client: &Client, paused: bool) {
     let change = ConnectorChange {
         paused: Some(paused),
         ..ConnectorChange::default()

@@ -15,7 +15,7 @@ use crate::support::topics::name;
 
 const EXCLUDED: &str = "column.exclude.list";
 
-async fn set(client: &Client, key: &str, value: &str) {
+pub(super) async fn set(client: &Client, key: &str, value: &str) {
     let change = ConnectorChange {
         set: [(key.to_owned(), value.to_owned())].into(),
         ..ConnectorChange::default()

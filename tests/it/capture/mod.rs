@@ -11,4 +11,5 @@ mod publications;
 mod second_decoder;
 mod starts;
 mod transformations;
+mod unknowns;
 pub(crate) mod verify;

@@ -339,6 +339,7 @@ fn read_value_modes(reader: &mut Reader) -> ValueModes {
             .text("unavailable.value.placeholder")
             .unwrap_or_default(),
         null_is_default: reader.flag("value.converter.replace.null.with.default"),
+        chain_replaces_null: false,
         has_unknown_types: columns::read_unknown_types(reader),
     }
 }

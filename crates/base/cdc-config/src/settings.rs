@@ -243,6 +243,8 @@ pub struct ValueModes {
     pub placeholder: String,
     /// `value.converter.replace.null.with.default`, which Kafka Connect has turned on.
     pub null_is_default: bool,
+    /// Set while events are written for a chain that replaces NULL afterwards.
+    pub chain_replaces_null: bool,
     /// `include.unknown.datatypes`.
     pub has_unknown_types: bool,
 }

@@ -8,11 +8,14 @@ use flotilla_worker::Journal;
 
 use crate::access::OwnedConnector;
 use crate::error::CaptureError;
+use crate::events::Losses;
 use crate::finding::ok;
 pub(crate) use crate::finding::{error, warning};
 use crate::lifecycle::{journal_place, slots_of_others};
 use crate::progress::{OwnSlot, Progress};
-use crate::{avro, hidden, publication, renamed, server, setup};
+use crate::{
+    avro, capture, deleted_topics, event_checks, hidden, publication, renamed, server, setup,
+};
 
 const STOPS_FOR_GAPS: &str = "a migration of one table can stop this connector, as in the release that has created it: with \
                               gap.action=repair it goes on and repairs the topic, and gap.action=stop keeps it as it is";
@@ -25,13 +28,14 @@ struct LogicalSlot {
     kept: String,
 }
 
-/// `client` has the identity of the node.
+/// `client` has the identity of the node. `losses` are those that the events have had so far.
 pub(crate) async fn diagnose(
     client: &Client,
     connector: &OwnedConnector,
     source: &Source,
     settings: &ConnectorSettings,
     slot: &OwnSlot,
+    losses: Losses,
 ) -> Vec<ConnectorFinding> {
     let session = match Session::connect(source).await {
         Ok(session) => session,
@@ -59,6 +63,12 @@ pub(crate) async fn diagnose(
         }
         let names = avro::column_name_warning(&session, settings).await?;
         findings.extend(names.map(|message| warning(message, "")));
+        let mut lacks = capture::table_warnings(&session, settings, &saved).await?;
+        lacks.extend(event_checks::key_warning(&session, settings).await?);
+        lacks.extend(event_checks::value_warnings(&session, settings, losses).await?);
+        let name = connector.work.name.as_str();
+        lacks.extend(deleted_topics::diagnose(client, name, settings, &saved).await?);
+        findings.extend(lacks.into_iter().map(|message| warning(message, "")));
         if !slot.exists {
             findings.extend(find_old_transaction(&session).await?);
         }

@@ -28,7 +28,7 @@ pub(crate) enum LaneReport {
     /// Something prevents writing. The lane keeps trying.
     Failing(String),
     DeadLettered,
-    /// The topic was deleted. The capture creates it when it starts again.
+    /// The topic was deleted. The capture marks its tables when it starts again.
     NoTopic(ClientError),
     /// Another node has taken over.
     Lost(ClientError),

@@ -94,7 +94,7 @@ pub(crate) async fn report_end(
     Ok(())
 }
 
-/// Reports why the connector is stopped, and its lag. Returns only if the slot has to be dropped.
+/// Reports why the connector is stopped. Returns only if the slot has to be dropped.
 async fn watch_denied(
     connector: &OwnedConnector,
     context: &Context,
@@ -102,9 +102,7 @@ async fn watch_denied(
     refusal: &str,
 ) -> CaptureError {
     report.set_denied(refusal);
-    let oldest_micros = report.oldest_micros();
     loop {
-        report.note_lag(Some(oldest_micros));
         match check(connector, context, report).await {
             Err(error @ CaptureError::DropSlot) => return error,
             Err(error) => report.set_denied(&format!(

@@ -70,8 +70,9 @@ impl Questions {
         let mut findings = match resolve::resolve(&connector, &self.context, &slot).await {
             Ok((settings, source)) => {
                 let client = &self.context.client;
+                let losses = self.report.losses();
                 Box::pin(doctor::diagnose(
-                    client, &connector, &source, &settings, &slot,
+                    client, &connector, &source, &settings, &slot, losses,
                 ))
                 .await
             }
@@ -85,14 +86,15 @@ impl Questions {
         ConnectorFinding::to_answer(&findings)
     }
 
-    /// Returns its name if it is gone.
-    async fn drop_publication(&self, slot: &OwnSlot) -> Option<String> {
+    /// Returns its name if it is gone, and else the reason.
+    async fn drop_publication(&self, slot: &OwnSlot) -> Result<String, String> {
         let connector = self.config.borrow().clone();
         let connected = resolve::connect(&connector, &self.context, slot).await;
-        let (session, settings) = connected.ok()?;
+        let (session, settings) =
+            connected.map_err(|error| format!("its publication may be left: {error}"))?;
         self.captures.borrow().cancel();
-        let dropped = publication::drop_own(&session, &settings.publication).await;
-        dropped.ok().map(|()| settings.publication)
+        publication::drop_own(&session, &settings.publication).await?;
+        Ok(settings.publication)
     }
 
     /// Drops the slot, and the publication if a connector has created it. Returns what was dropped.
@@ -101,16 +103,15 @@ impl Questions {
             return "the connector is starting: try again in a moment".to_owned();
         };
         if !slot.is_own {
-            // The publication is created first. It must not stay because the server has refused the slot.
-            if !slot.system.is_empty()
-                && let Some(publication) = self.drop_publication(&slot).await
-            {
-                return format!(
-                    "dropped publication {publication}; the connector has not created a replication slot"
-                );
+            let no_slot = "the connector has not created a replication slot";
+            if slot.system.is_empty() {
+                return format!("dropped nothing, because {no_slot}");
             }
-            return "dropped nothing, because the connector has not created a replication slot"
-                .to_owned();
+            // The publication is created first. It must not stay because the server has refused the slot.
+            return match self.drop_publication(&slot).await {
+                Ok(publication) => format!("dropped publication {publication}; {no_slot}"),
+                Err(reason) => format!("dropped nothing, because {no_slot}; {reason}"),
+            };
         }
         let connector = self.config.borrow().clone();
         let dropped = async {

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::events::Losses;
 use crate::progress::OwnSlot;
 use crate::verify::Verifications;
 
@@ -115,6 +116,7 @@ struct Inner {
     gap: Mutex<Option<String>>,
     /// The tables with a gap that does not stop the connector, and the warning about them.
     marked: Mutex<(Vec<String>, Option<String>)>,
+    losses: Mutex<Losses>,
     state: Mutex<ConnectorState>,
     verifications: Verifications,
     expiry_watch: Mutex<Option<ExpiryWatch>>,
@@ -195,6 +197,7 @@ impl Report {
             had_no_publication: AtomicBool::new(false),
             gap: Mutex::default(),
             marked: Mutex::default(),
+            losses: Mutex::default(),
             state: Mutex::new(state),
             expiry_watch: Mutex::default(),
         }))
@@ -273,6 +276,15 @@ impl Report {
 
     pub(crate) fn marked_tables_warning(&self) -> Option<String> {
         self.0.marked.lock().1.clone()
+    }
+
+    pub(crate) fn note_losses(&self, losses: Losses) {
+        *self.0.losses.lock() = losses;
+    }
+
+    /// What the events of the latest capture have lacked.
+    pub(crate) fn losses(&self) -> Losses {
+        self.0.losses.lock().clone()
     }
 
     pub(crate) fn connector(&self) -> &str {
@@ -373,15 +385,6 @@ impl Report {
         self.0.state.lock().lag = Duration::from_millis(u64::try_from(lag_ms).unwrap_or_default());
     }
 
-    /// The time from which the lag is counted, if nothing more is stored.
-    pub(crate) fn oldest_micros(&self) -> i64 {
-        let lag_ms = u64::try_from(self.0.state.lock().lag.as_millis()).unwrap_or(u64::MAX);
-        (self.0.clock)()
-            .minus_millis(lag_ms)
-            .as_millis()
-            .saturating_mul(1_000)
-    }
-
     pub(crate) fn note_copies(&self, mut copies: Vec<TableCopy>) {
         copies.truncate(TABLES_MAX);
         let mut state = self.0.state.lock();
@@ -426,15 +429,21 @@ impl Report {
 
     fn publish(&self) {
         let mut state = self.0.state.lock();
-        state.reported_at = (self.0.clock)();
-        let label = self.0.name.clone();
-        gauge!(LAG_BYTES, "connector" => label.clone()).set(state.lag_bytes as f64);
-        gauge!(LAG_SECONDS, "connector" => label.clone()).set(state.lag.as_secs_f64());
-        gauge!(RETAINED, "connector" => label.clone()).set(state.retained_bytes as f64);
+        let now = (self.0.clock)();
         let is_running = matches!(
             state.phase,
             ConnectorPhase::Copying | ConnectorPhase::Streaming
         );
+        if !is_running && !self.is_finished() {
+            // It is unknown what the database has committed since, so the lag is the most that it can be.
+            let elapsed_ms = now.as_millis() - state.reported_at.as_millis();
+            state.lag += Duration::from_millis(elapsed_ms.max(0).unsigned_abs());
+        }
+        state.reported_at = now;
+        let label = self.0.name.clone();
+        gauge!(LAG_BYTES, "connector" => label.clone()).set(state.lag_bytes as f64);
+        gauge!(LAG_SECONDS, "connector" => label.clone()).set(state.lag.as_secs_f64());
+        gauge!(RETAINED, "connector" => label.clone()).set(state.retained_bytes as f64);
         gauge!(RUNNING, "connector" => label.clone()).set(u8::from(is_running));
         let mut message = write_connector_state(&state);
         message.finished = self.is_finished();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use flotilla_cdc_config::ConnectorSettings;
-use flotilla_client::admin::NewTopic;
+use flotilla_client::admin::{NewTopic, TopicDescription};
 use flotilla_client::{ErrorCode, Header, PartitionIndex, ProducerRecord, Timestamp, TopicName};
 use flotilla_types::partition_of_key;
 
@@ -157,14 +157,14 @@ fn size(event: &Event) -> usize {
     RECORD_OVERHEAD_BYTES + headers.sum::<usize>() + content.sum::<usize>()
 }
 
-/// Creates a topic unless it exists, with the rights of the connector's owner, and returns its number of partitions.
+/// Creates a topic unless it exists, with the rights of the connector's owner.
 /// Only a topic whose records have keys can be compacted.
 pub(crate) async fn open_topic(
     access: &TopicAccess,
     settings: &ConnectorSettings,
     name: &TopicName,
     has_keys: bool,
-) -> Result<u32, CaptureError> {
+) -> Result<TopicDescription, CaptureError> {
     access.require_publish(name).await?;
     let admin = access.admin();
     let described = match admin.describe_topic(name).await {
@@ -188,5 +188,5 @@ pub(crate) async fn open_topic(
         }
         described => described,
     };
-    Ok(described?.partitions.len() as u32)
+    Ok(described?)
 }

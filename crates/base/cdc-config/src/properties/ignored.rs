@@ -85,7 +85,7 @@ pub(super) const PROPERTIES: &[Property] = &[
     ignored(
         "extended.headers.enabled",
         "true",
-        "Events have no headers about the process that wrote them.",
+        "Events in Debezium's form always have the headers `__debezium.context.*`.",
     ),
     ignored("flush.lsn.source", "true", POSITION),
     ignored(

@@ -48,18 +48,26 @@ impl Cautions {
         if !self.timer.fire(Instant::now(), INTERVAL) {
             return Ok(());
         }
-        let is_wanted = |name: &&String| {
-            let (schema, table) = name.split_once('.').unwrap_or(("", name));
-            settings.selection.selects_table(schema, table) && !settings.is_outbox(name)
-        };
-        let tables: BTreeSet<_> = progress.tables().filter(is_wanted).cloned().collect();
-        self.warnings = shared_topics(settings, &tables);
-        if !settings.skipped.contains(&Operation::Delete) {
-            self.warnings
-                .extend(Box::pin(unknown_keys(session, settings, &tables)).await?);
-        }
+        self.warnings = Box::pin(table_warnings(session, settings, progress)).await?;
         Ok(())
     }
+}
+
+pub(crate) async fn table_warnings(
+    session: &Session,
+    settings: &ConnectorSettings,
+    progress: &Progress,
+) -> Result<Vec<String>, PostgresError> {
+    let is_wanted = |name: &&String| {
+        let (schema, table) = name.split_once('.').unwrap_or(("", name));
+        settings.selection.selects_table(schema, table) && !settings.is_outbox(name)
+    };
+    let tables: BTreeSet<_> = progress.tables().filter(is_wanted).cloned().collect();
+    let mut warnings = shared_topics(settings, &tables);
+    if !settings.skipped.contains(&Operation::Delete) {
+        warnings.extend(unknown_keys(session, settings, &tables).await?);
+    }
+    Ok(warnings)
 }
 
 /// Tables that a router or a template of the user merges are meant to share their topic.

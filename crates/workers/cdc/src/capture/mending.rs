@@ -140,7 +140,7 @@ impl Mending {
             } else {
                 &mut mended
             };
-            tables.push((table.clone(), gap.cause));
+            tables.push((table.clone(), gap.cause()));
             lacks_copy |= reason.is_some() && !gap.is_copied;
             first_reason = first_reason.or_else(|| Some(format!("{table}: {}", reason?)));
             waits |= !gap.is_ripe(progress.continuity.checkpoint.surveyed);

@@ -35,6 +35,7 @@ mod start;
 mod status;
 mod stream;
 mod timer;
+mod topic_watch;
 mod upkeep;
 mod verifier;
 mod writer;
@@ -50,6 +51,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::cautions::table_warnings;
 use self::confirmation::ArchiveGate;
 use self::control::Controls;
 use self::copier::Copier;
@@ -63,6 +65,7 @@ use self::router::Router;
 pub(crate) use self::start::StartOptions;
 use self::status::Status;
 use self::stream::Stream;
+use self::topic_watch::TopicWatch;
 use self::upkeep::Timers;
 pub(crate) use self::upkeep::{asks_for_restart, needs_restart};
 use self::verifier::{Verifier, Wake};
@@ -96,6 +99,7 @@ pub(crate) struct Capture {
     /// Set by `slot.confirm.after=archived`.
     archive_gate: Option<ArchiveGate>,
     table_proof: TableProof,
+    topic_watch: TopicWatch,
     router: Router,
     writer: Writer,
     copier: Copier,

@@ -14,7 +14,7 @@ use crate::change::{Change, ChangeKind, Origin};
 use crate::dead_letter::DeadLetters;
 use crate::error::CaptureError;
 use crate::event::{Event, EventError};
-use crate::events::shown_row;
+use crate::events::{Losses, shown_row};
 use crate::pipeline::{Pipeline, conceals_columns, visible_part};
 use crate::progress::Progress;
 use crate::tables::Captured;
@@ -133,6 +133,10 @@ impl Router {
         let cautions = self.cautions.warnings().iter().cloned();
         let warnings: Vec<_> = cautions.chain(self.pipeline.losses().warnings()).collect();
         warnings.join("; ")
+    }
+
+    pub(super) fn losses(&self) -> &Losses {
+        self.pipeline.losses()
     }
 
     fn letter(&self, change: &Change<'_>) -> ProducerRecord {

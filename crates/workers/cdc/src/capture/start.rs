@@ -23,6 +23,7 @@ use super::requests::Requests;
 use super::router::Router;
 use super::status::Status;
 use super::stream::Stream;
+use super::topic_watch::TopicWatch;
 use super::upkeep::Timers;
 use super::verifier::Verifier;
 use super::writer::Writer;
@@ -66,6 +67,8 @@ impl Capture {
         let mut progress = ProgressLog::new(options.journal, options.progress);
         report.set_names(&settings.slot, &settings.publication);
         let (connector, owner) = (options.connector.work, options.connector.owner);
+        let watching = TopicWatch::start(context.client.clone(), &settings, &mut progress);
+        let topic_watch = Box::pin(watching).await?;
         let session = connect(source, &settings).await?;
         let forgets_new_tables = setup::forgets_new_tables(&session).await?;
         let alarm = alarm_of(&connector, report, &settings);
@@ -118,6 +121,7 @@ impl Capture {
                 .waits_for_archive
                 .then(|| ArchiveGate::start(context.client.clone())),
             table_proof,
+            topic_watch,
             router: Router::new(Arc::clone(&settings), Arc::clone(&dead_letters)),
             cleaner: OutboxCleaner::new(Arc::clone(&settings), Arc::clone(&dead_letters)),
             writer: Writer::new(

@@ -5,6 +5,7 @@ use flotilla_client::admin::{ChangeCounts, ConnectorPhase, TableCopy};
 use flotilla_postgres::Lsn;
 
 use crate::error::CaptureError;
+use crate::events::Losses;
 use crate::report::Report;
 use crate::setup;
 
@@ -41,6 +42,9 @@ pub(super) struct Observed<'a> {
     pub(super) early_table: Option<&'a str>,
     /// What events lack. Empty if they lack nothing.
     pub(super) values: String,
+    pub(super) losses: Losses,
+    /// Topics that lack their earlier events, and belong to no table that can be repaired.
+    pub(super) topics_warning: Option<String>,
     /// Hidden columns that keys show.
     pub(super) shown_keys: Option<String>,
     /// About signals, replica identities and topics. Empty if there is nothing to say.
@@ -86,6 +90,7 @@ impl Status {
         self.report.count(std::mem::take(&mut self.counts));
         self.report.note_lag(observed.oldest_micros);
         self.report.note_copies(observed.copies);
+        self.report.note_losses(observed.losses);
         self.report.note_progress_bytes(observed.progress_bytes);
         let (phase, detail) = match observed.failure {
             Some(failure) => (ConnectorPhase::Failing, failure),
@@ -115,6 +120,7 @@ impl Status {
         let left_out = Some(observed.tables_warning.clone());
         let warnings = [
             observed.gaps_warning.clone(),
+            observed.topics_warning.clone(),
             early,
             self.log_warning.clone(),
             observed.archive_warning.clone(),

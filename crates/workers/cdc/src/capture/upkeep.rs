@@ -17,7 +17,7 @@ use super::{Capture, DRAIN_TIMEOUT};
 use crate::access::OwnedConnector;
 use crate::copy::emit_message;
 use crate::error::CaptureError;
-use crate::setup;
+use crate::{deleted_topics, setup};
 
 /// Interval between checks of the slot.
 const SLOT_INTERVAL: Duration = Duration::from_secs(5);
@@ -48,6 +48,7 @@ impl Capture {
         self.stream.send_status().await?;
         Box::pin(self.columns.on_tick(&self.session, &mut self.progress)).await?;
         let now = Instant::now();
+        self.topic_watch.on_tick(now, self.progress.current())?;
         if self.timers.slot.fire(now, SLOT_INTERVAL) {
             self.check_slot().await?;
         }
@@ -207,6 +208,8 @@ impl Capture {
             archive_warning: self.archive_gate.as_ref().and_then(ArchiveGate::warning),
             early_table: self.copier.early_table(progress),
             values: self.router.warning(),
+            losses: self.router.losses().clone(),
+            topics_warning: deleted_topics::warning(self.connector.name.as_str(), progress),
             shown_keys: self.columns.warning(),
             controls: self.controls.warning(&self.settings, progress),
             unknown_table: self.requests.unknown_table(),

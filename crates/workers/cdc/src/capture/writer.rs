@@ -24,7 +24,7 @@ use crate::dead_letter::DeadLetters;
 use crate::error::CaptureError;
 use crate::event::Event;
 use crate::lanes::{LaneContext, LaneReport, Lanes};
-use crate::progress::{self, Progress};
+use crate::progress::{self, Progress, TopicEvent};
 use crate::sink::{Placement, Sink, open_topic};
 use crate::steps::{StepEnd, Steps};
 
@@ -235,7 +235,7 @@ impl Writer {
         self.sink.knows(topic)
     }
 
-    /// Makes sure that the topic of an event exists and that its number of partitions is saved, before the first record is
+    /// Makes sure that the topic of an event exists and that its id and its number of partitions are saved, before the first record is
     /// sent to it.
     pub(super) async fn open_topic(
         &mut self,
@@ -247,16 +247,25 @@ impl Writer {
             TopicName::parse(name).map_err(|error| CaptureError::Permanent(error.to_string()))?;
         let has_keys = event.key.is_some();
         let opened = open_topic(&self.access, &self.settings, &topic, has_keys).await?;
-        let partitions = match progress.current().partitions.get(name) {
-            Some(known) if *known <= opened => *known,
+        let count = opened.partitions.len() as u32;
+        let known = progress.current().partitions.get(name).copied();
+        // A saved id stays, so that the deletion of its topic is found.
+        if known.is_none() {
+            progress.apply(progress::Event::Topics(TopicEvent::Found {
+                name: name.to_owned(),
+                id: Some(opened.id.get()),
+            }));
+        }
+        let partitions = match known {
+            Some(known) if known <= count => known,
             // The topic is new, or it was recreated with fewer partitions.
             _ => {
                 progress.apply(progress::Event::Topic {
                     name: name.to_owned(),
-                    partitions: opened,
+                    partitions: count,
                 });
                 progress.save_all().await?;
-                opened
+                count
             }
         };
         self.sink.learn(topic, partitions);

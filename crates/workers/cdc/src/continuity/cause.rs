@@ -44,6 +44,9 @@ pub(crate) enum Cause {
     NewTable,
     #[n(19)]
     RowMoved,
+    /// It is never saved, see [`TableGap::cause`](super::TableGap::cause).
+    #[n(20)]
+    TopicDeleted,
 }
 
 /// One row of the table of causes.
@@ -149,6 +152,8 @@ impl Cause {
                 "it is new, and its columns may have changed since its first rows"),
             Self::RowMoved           => (Lacks::Rows,           Scope::All,          Stop::Never,          Begin::Compare,         Wait::No,
                 "a row with a large value has got another key while the table was copied"),
+            Self::TopicDeleted       => (Lacks::Rows,           Scope::All,          Stop::Never,          Begin::Compare,         Wait::No,
+                "its topic was deleted"),
         };
         Facts { lacks, scope, stop, begin, wait, text }
     }

@@ -111,7 +111,7 @@ impl World {
     }
 
     fn cause(&self) -> Option<Cause> {
-        self.saved.gap(TABLE).map(|gap| gap.cause)
+        self.saved.gap(TABLE).map(super::TableGap::cause)
     }
 
     fn survey(&self) -> Survey {

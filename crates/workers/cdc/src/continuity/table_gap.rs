@@ -12,9 +12,9 @@ use super::Cause;
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct TableGap {
-    /// The latest one.
+    /// The latest one, as earlier releases can read it.
     #[n(0)]
-    pub(crate) cause: Cause,
+    pub(super) saved_cause: Cause,
     /// Where it was found. A comparison ends only the gap that it has begun with.
     #[n(1)]
     pub(crate) position: u64,
@@ -28,6 +28,9 @@ pub(crate) struct TableGap {
     /// The transactions before this one can still commit changes that the stream lacks.
     #[n(5)]
     pub(crate) waits_for: Option<u64>,
+    #[n(6)]
+    #[cbor(default)]
+    pub(super) is_topic_deleted: bool,
 }
 
 /// What a comparison of a table with its topic has left open.
@@ -59,23 +62,39 @@ pub(crate) enum Remedy {
 impl TableGap {
     /// All rows are copied again, which leaves the deletes.
     pub(crate) const AFTER_COPY: Self = Self {
-        cause: Cause::NewCopy,
+        saved_cause: Cause::NewCopy,
         position: 0,
         lacks_rows: false,
         lacks_deletes: true,
         is_copied: true,
         waits_for: None,
+        is_topic_deleted: false,
     };
 
     /// Includes what an `earlier` gap that is still open lacks.
     pub(crate) fn new(cause: Cause, position: u64, earlier: Option<&Self>) -> Self {
+        let is_topic_deleted = cause == Cause::TopicDeleted;
         Self {
-            cause,
+            saved_cause: if is_topic_deleted {
+                Cause::Skipped
+            } else {
+                cause
+            },
+            is_topic_deleted,
             position,
             lacks_rows: cause.loses_rows() || earlier.is_some_and(|gap| gap.lacks_rows),
             lacks_deletes: cause.loses_deletes() || earlier.is_some_and(|gap| gap.lacks_deletes),
             is_copied: false,
             waits_for: earlier.and_then(|gap| gap.waits_for),
+        }
+    }
+
+    /// The latest one. Release 0.3.0 cannot read a progress with [`Cause::TopicDeleted`], so that has a field of its own.
+    pub(crate) fn cause(&self) -> Cause {
+        if self.is_topic_deleted {
+            Cause::TopicDeleted
+        } else {
+            self.saved_cause
         }
     }
 
@@ -175,6 +194,17 @@ mod tests {
         assert_eq!(retyped.remedy(&keyless, false), Remedy::Operator);
         assert!(!retyped.with_last_copy(&keyless).needs_comparison());
         assert_eq!(TableGap::AFTER_COPY.remedy(&keyless, true), Remedy::None);
+    }
+
+    #[test]
+    fn deleted_topic_is_saved_with_a_cause_of_earlier_releases() {
+        #[derive(Decode)]
+        struct Released(#[n(0)] u8);
+        let gap = TableGap::new(Cause::TopicDeleted, 1, None).with_copy();
+        let bytes = minicbor::to_vec(&gap).unwrap();
+        assert_eq!(minicbor::decode::<Released>(&bytes).unwrap().0, 1);
+        let read: TableGap = minicbor::decode(&bytes).unwrap();
+        assert_eq!(read.cause(), Cause::TopicDeleted);
     }
 
     #[test]

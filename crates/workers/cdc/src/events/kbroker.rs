@@ -67,7 +67,7 @@ impl KbrokerForm {
         out.extend_from_slice(b"{\"before\":");
         table.write_before(old, out).map_err(fail)?;
         out.extend_from_slice(b",\"after\":");
-        table.write_after(old, new, out).map_err(fail)?;
+        let unchanged = table.write_after(old, new, out).map_err(fail)?;
         out.extend_from_slice(b",\"op\":\"");
         out.extend_from_slice(code(operation).as_bytes());
         out.extend_from_slice(b"\",");
@@ -99,6 +99,10 @@ impl KbrokerForm {
         // Without a tombstone, the log would keep a deleted row, or a row with its old key, when it is compacted.
         let is_gone = old_key.is_some() && (new.is_none() || old_key != key);
         let mut events = vec![event(&table.topic, key, Some(value))];
+        // A transformation that extracts the row drops the list in the value.
+        for place in unchanged {
+            losses.mark(&mut events[0], change.table, place, Loss::Unchanged);
+        }
         if settings.has_tombstones && is_gone {
             events.push(event(&table.topic, old_key, None));
         }
@@ -169,16 +173,16 @@ impl KbrokerTable {
         Ok(())
     }
 
-    /// Also writes which columns are missing because PostgreSQL did not send their values again.
+    /// Also writes which columns are missing because PostgreSQL did not send their values again, and returns their places.
     fn write_after(
         &self,
         old: Option<&OldRow>,
         new: Option<&Row>,
         out: &mut Vec<u8>,
-    ) -> Result<(), ColumnError> {
+    ) -> Result<Vec<usize>, ColumnError> {
         let Some(new) = new else {
             out.extend_from_slice(b"null");
-            return Ok(());
+            return Ok(Vec::new());
         };
         let mut separator = Separator::default();
         let mut unchanged = Vec::new();
@@ -186,7 +190,7 @@ impl KbrokerTable {
         for column in &self.columns {
             let value = latest_value(column.place, new, old);
             if *value == Value::Unchanged {
-                unchanged.push(column.name.as_str());
+                unchanged.push(column);
             } else {
                 separator.write(out);
                 column.write(value, out)?;
@@ -196,13 +200,13 @@ impl KbrokerTable {
         if !unchanged.is_empty() {
             let mut separator = Separator::default();
             out.extend_from_slice(b",\"unchanged\":[");
-            for name in unchanged {
+            for column in &unchanged {
                 separator.write(out);
-                write_text(name, out);
+                write_text(&column.name, out);
             }
             out.push(b']');
         }
-        Ok(())
+        Ok(unchanged.iter().map(|column| column.place).collect())
     }
 
     fn write_source(&self, origin: &Origin, out: &mut Vec<u8>) {

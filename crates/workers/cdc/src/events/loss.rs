@@ -1,10 +1,17 @@
-//! What events lack of their rows. The state of the connector names it, so that no loss goes unnoticed.
+//! What events lack of their rows. Their headers, the state and the doctor name it, so that no loss goes unnoticed.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::change::Table;
+use crate::event::Event;
 
-/// More would make the state unreadable. The next ones appear when these are solved.
+/// Names a column whose value the event does not have completely.
+const ALTERED_HEADER: &str = "__flotilla.altered";
+/// Names a column whose large value has not changed, and which PostgreSQL has therefore not sent.
+pub(crate) const UNCHANGED_HEADER: &str = "__flotilla.unchanged";
+/// Names a column that is NULL, and for which the event has its default.
+pub(crate) const NULL_HEADER: &str = "__flotilla.null";
+/// The columns with the same loss are listed up to this number.
 const LISTED_MAX: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -12,40 +19,118 @@ pub(super) enum Loss {
     Dimensions,
     NotFinite,
     NotMasked,
+    NullAsDefault,
+    TimeOutOfRange,
+    /// The form has a way to say that the value is unchanged, so only the event is marked.
+    Unchanged,
+    UnchangedAsNull,
     UnknownKey,
     UnknownType,
 }
 
-/// The losses since the capture has started, by `schema.table.column`.
-#[derive(Debug, Default)]
-pub(crate) struct Losses(BTreeSet<(String, Loss)>);
+/// The losses since the capture has started.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Losses(BTreeMap<Loss, Vec<ColumnName>>);
+
+#[derive(Clone, Debug)]
+struct ColumnName {
+    schema: String,
+    table: String,
+    name: String,
+}
 
 impl Losses {
     pub(super) fn note(&mut self, table: &Table, place: usize, loss: Loss) {
-        if self.0.len() < LISTED_MAX {
-            let column = format!("{}.{}", table.full_name(), table.columns[place].name);
-            self.0.insert((column, loss));
+        let name = &table.columns[place].name;
+        let columns = self.0.entry(loss).or_default();
+        let is_known = columns.iter().any(|column| {
+            column.name == *name && column.table == table.name && column.schema == table.schema
+        });
+        // One more than is listed shows that there are others.
+        if !is_known && columns.len() <= LISTED_MAX {
+            columns.push(ColumnName {
+                schema: table.schema.clone(),
+                table: table.name.clone(),
+                name: name.clone(),
+            });
         }
     }
 
+    /// Notes the loss of a value, and names its column in a header of the event.
+    pub(super) fn mark(&mut self, event: &mut Event, table: &Table, place: usize, loss: Loss) {
+        self.note(table, place, loss);
+        let header = match loss {
+            Loss::Unchanged | Loss::UnchangedAsNull => UNCHANGED_HEADER,
+            Loss::NullAsDefault => NULL_HEADER,
+            _ => ALTERED_HEADER,
+        };
+        let column = table.columns[place].name.clone();
+        event.headers.push((header.to_owned(), Some(column.into())));
+    }
+
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.0.iter().map(|(column, loss)| match loss {
-            Loss::Dimensions => format!(
-                "{column} had an array of several dimensions, whose elements Debezium's form lacks: event.format=kbroker has them"
+        self.0
+            .iter()
+            .filter_map(|(loss, columns)| loss.warning(&listed(columns)))
+    }
+
+    /// The warnings about values that even the event of a whole row lacks.
+    pub(crate) fn warnings_of_rows(&self) -> impl Iterator<Item = String> {
+        let of_rows = [
+            Loss::Dimensions,
+            Loss::NotFinite,
+            Loss::TimeOutOfRange,
+            Loss::UnknownType,
+        ];
+        of_rows
+            .into_iter()
+            .filter_map(|loss| loss.warning(&listed(self.0.get(&loss)?)))
+    }
+}
+
+impl Loss {
+    fn warning(self, columns: &str) -> Option<String> {
+        Some(match self {
+            Self::Dimensions => format!(
+                "{columns} had an array of several dimensions, whose elements Debezium's form lacks: event.format=kbroker has them"
             ),
-            Loss::NotFinite => format!(
-                "{column} had NaN or an infinite number, which became null: set decimal.handling.mode=string or double"
+            Self::NotFinite => format!(
+                "{columns} had NaN or an infinite number, which became null: set decimal.handling.mode=string or double"
             ),
-            Loss::NotMasked => format!(
-                "{column} is not masked, because Debezium's form masks only text: put it in column.exclude.list"
+            Self::NotMasked => format!(
+                "{columns} is not masked, because Debezium's form masks only text: put it in column.exclude.list"
             ),
-            Loss::UnknownKey => {
-                format!("a delete had no key, because the replica identity lacked {column}")
+            Self::NullAsDefault => format!(
+                "NULL in {columns} becomes the default of the column, and only the header {NULL_HEADER} says so: set \
+                 value.converter.replace.null.with.default=false (for Avro, or ignore.default.for.nullables=true), and the same \
+                 for each transformation"
+            ),
+            Self::TimeOutOfRange => format!(
+                "{columns} had a time whose number does not fit into 64 bits: set time.precision.mode=isostring"
+            ),
+            Self::Unchanged => return None,
+            Self::UnchangedAsNull => format!(
+                "a large value in {columns} becomes null when an update leaves it unchanged, and only the header \
+                 {UNCHANGED_HEADER} says so: give the table REPLICA IDENTITY FULL"
+            ),
+            Self::UnknownKey => {
+                format!("a delete had no key, because the replica identity lacked {columns}")
             }
-            Loss::UnknownType => format!(
-                "events lack {column}, whose type Debezium's form does not have: set include.unknown.datatypes=true, or put \
+            Self::UnknownType => format!(
+                "events lack {columns}, whose type Debezium's form does not have: set include.unknown.datatypes=true, or put \
                  it in column.exclude.list"
             ),
         })
+    }
+}
+
+fn listed(columns: &[ColumnName]) -> String {
+    let first = columns.iter().take(LISTED_MAX);
+    let names = first.map(|column| format!("{}.{}.{}", column.schema, column.table, column.name));
+    let names = Vec::from_iter(names).join(", ");
+    if columns.len() > LISTED_MAX {
+        format!("{names} and others")
+    } else {
+        names
     }
 }

@@ -39,7 +39,7 @@ use flotilla_transforms::AvroSchemas;
 pub(crate) use self::debezium::{AvroParts, CONTEXT_HEADERS};
 use self::debezium::{DebeziumForm, Schemas, heartbeat_event, message_event, transaction_event};
 use self::kbroker::KbrokerForm;
-pub(crate) use self::loss::Losses;
+pub(crate) use self::loss::{Losses, NULL_HEADER, UNCHANGED_HEADER};
 pub(crate) use self::outbox_columns::OutboxColumns;
 pub(crate) use self::shown_row::shown_row;
 pub(crate) use self::table_cache::{configured_key, key_columns};
@@ -121,6 +121,13 @@ impl EventWriter {
     /// What the events so far have lacked.
     pub(crate) fn losses(&self) -> &Losses {
         &self.losses
+    }
+
+    /// Adds what the events of a table are likely to lack to `losses`.
+    pub(crate) fn foresee(&self, table: &Table, has_full_identity: bool, losses: &mut Losses) {
+        if let Form::Debezium(form) = &self.form {
+            form.foresee(&self.settings, table, has_full_identity, losses);
+        }
     }
 
     /// The event at the beginning of a transaction, if these are configured.

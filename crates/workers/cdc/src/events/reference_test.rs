@@ -106,7 +106,7 @@ fn reduced(event: &Event, has_schemas: bool) -> (Value, Value, Value) {
     let expected = contexts.map(|name| format!("__debezium.context.{name}"));
     let headers = event.headers.iter().map(|(name, _)| name);
     let headers: Vec<_> = headers
-        .filter(|name| *name != "__flotilla.altered")
+        .filter(|name| !name.starts_with("__flotilla."))
         .collect();
     assert_eq!(
         headers,

@@ -57,6 +57,7 @@ pub(super) fn settings(format: EventFormat) -> ConnectorSettings {
             hstore: HstoreMode::Json,
             placeholder: "__debezium_unavailable_value".to_owned(),
             null_is_default: true,
+            chain_replaces_null: false,
             has_unknown_types: false,
         },
         topics: TopicNames {

@@ -6,6 +6,7 @@ use flotilla_cdc_config::{
 use flotilla_client::TopicName;
 use flotilla_transforms::{Encoding, Encodings, Handover, Record, TransformError, Transformer};
 
+use super::nulls::replaces_null;
 use crate::change::{Origin, Table};
 use crate::event::{Event, EventError};
 use crate::events::{AvroParts, CONTEXT_HEADERS};
@@ -37,6 +38,7 @@ impl Chained {
     pub(super) fn take_from(settings: &mut ConnectorSettings) -> Option<Self> {
         let chain = settings.chain.take()?;
         settings.values.null_is_default = false;
+        settings.values.chain_replaces_null = replaces_null(&chain);
         let encoding = match &mut settings.format {
             EventFormat::Kbroker => Encoding::Schemaless,
             EventFormat::Debezium {

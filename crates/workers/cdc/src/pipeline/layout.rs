@@ -17,6 +17,8 @@ pub(crate) struct Layout {
     pub(crate) row: RowLayout,
     /// Whether `ExtractNewRecordState` keeps the records of deletes.
     pub(crate) has_deletes: bool,
+    /// The name of each column that has a field, and the name of that field.
+    pub(crate) fields: Vec<(String, String)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +48,10 @@ pub(crate) fn layout(settings: &ConnectorSettings, table: &Table) -> Result<Layo
         key: KeyLayout::Columns,
         row: RowLayout::After,
         has_deletes: true,
+        fields: Vec::from_iter(table.columns.iter().map(|column| {
+            let field = settings.avro.field_names.apply(&column.name);
+            (column.name.clone(), field.into_owned())
+        })),
     };
     let Some(chain) = &settings.chain else {
         settings.rows.iter().for_each(|rows| layout.extract(rows));
@@ -77,6 +83,7 @@ pub(crate) fn layout(settings: &ConnectorSettings, table: &Table) -> Result<Layo
             action => layout.key.after(action, key_names.len() == 1),
         };
         layout.key = key.ok_or_else(|| lost("key"))?;
+        layout.rename_fields(&step.action);
         match &step.action {
             Action::Rows(rows) => layout.extract(rows),
             action => layout.row = layout.row.after(action).ok_or_else(|| lost("row"))?,
@@ -86,6 +93,26 @@ pub(crate) fn layout(settings: &ConnectorSettings, table: &Table) -> Result<Layo
 }
 
 impl Layout {
+    /// Must be called while `row` describes the value before the action.
+    fn rename_fields(&mut self, action: &Action) {
+        let Action::Edit(Side::Value, edit) = action else {
+            return;
+        };
+        self.fields.retain_mut(|(_, field)| {
+            match (&self.row, edit) {
+                (RowLayout::After, Edit::Flatten { delimiter }) => {
+                    *field = format!("after{delimiter}{field}");
+                }
+                (RowLayout::Whole { .. }, Edit::Replace(fields)) => match fields.name_of(field) {
+                    Some(name) => *field = name.to_owned(),
+                    None => return false,
+                },
+                _ => {}
+            }
+            true
+        });
+    }
+
     fn extract(&mut self, rows: &RowEvents) {
         if self.row == RowLayout::After {
             let added = rows.fields.iter().map(|field| field.name.clone());

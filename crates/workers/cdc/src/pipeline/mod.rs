@@ -12,6 +12,7 @@
 mod chained;
 mod concealment;
 mod layout;
+mod nulls;
 mod row_events;
 
 use bytes::Bytes;
@@ -20,6 +21,7 @@ use flotilla_cdc_config::{ConnectorSettings, RowEvents};
 use self::chained::Chained;
 pub(crate) use self::concealment::{conceals_columns, visible_part};
 pub(crate) use self::layout::{KeyLayout, Layout, RowLayout, layout};
+pub(crate) use self::nulls::keeping_nulls;
 use crate::change::{Change, ChangeKind, Origin, Table};
 use crate::event::{Event, EventError};
 use crate::events::{EventWriter, Losses, OutboxColumns, key_columns};
@@ -150,6 +152,11 @@ impl Pipeline {
     /// What the events so far have lacked.
     pub(crate) fn losses(&self) -> &Losses {
         self.events.losses()
+    }
+
+    /// Adds what the events of a table are likely to lack to `losses`.
+    pub(crate) fn foresee(&self, table: &Table, has_full_identity: bool, losses: &mut Losses) {
+        self.events.foresee(table, has_full_identity, losses);
     }
 
     /// Events without a table pass the chain too, as in Kafka Connect.

@@ -5,6 +5,7 @@
 mod avro;
 mod control;
 mod stored;
+mod topics;
 mod verified;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +18,7 @@ use minicbor::{Decode, Encode};
 pub(crate) use self::avro::{AvroEvent, AvroProgress};
 pub(crate) use self::control::{Control, WrittenPart};
 use self::stored::{HAS_EVIDENCE, Stored};
+pub(crate) use self::topics::{KnownTopics, TopicEvent};
 pub(crate) use self::verified::{Verified, VerifiedEvent};
 use crate::continuity::{Continuity, Finding};
 use crate::copy_scope::{CopyNote, CopyScope, Rewind};
@@ -94,6 +96,9 @@ pub(crate) struct Progress {
     #[n(19)]
     #[cbor(default)]
     pub(crate) avro: AvroProgress,
+    #[n(20)]
+    #[cbor(default)]
+    pub(crate) topics: KnownTopics,
 }
 
 /// The progress of the copy of one table.
@@ -265,6 +270,9 @@ pub(crate) enum Event {
     /// Only connectors of format level 3 have it.
     #[n(18)]
     Avro(#[n(0)] AvroEvent),
+    /// It is saved in another form, too.
+    #[n(19)]
+    Topics(#[n(0)] TopicEvent),
 }
 
 /// The saved state of the replication slot of a connector.
@@ -437,6 +445,12 @@ impl flotilla_worker::Progress for Progress {
             Event::Control(control) => self.control.clone_from(control),
             Event::Hidden(hidden) => self.hidden.clone_from(hidden),
             Event::Avro(event) => self.avro.apply(event),
+            Event::Topics(event) => {
+                if let TopicEvent::Found { name, id: None } = event {
+                    self.partitions.remove(name);
+                }
+                self.topics.apply(event);
+            }
             Event::CreateSlot { begins } => self.is_creating = *begins,
             Event::NoOutboxes { tables } => {
                 self.complete.retain(|table| !tables.contains(table));

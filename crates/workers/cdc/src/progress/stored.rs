@@ -3,7 +3,7 @@
 use minicbor::encode::Write;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use super::{Event, VerifiedEvent};
+use super::{Event, TopicEvent, VerifiedEvent};
 use crate::continuity::Finding;
 use crate::hidden::HiddenColumns;
 
@@ -26,6 +26,8 @@ enum Carrier {
         verified: Option<VerifiedEvent>,
         #[n(3)]
         hidden: Option<HiddenColumns>,
+        #[n(4)]
+        topics: Option<TopicEvent>,
     },
 }
 
@@ -35,10 +37,11 @@ impl<C> Encode<C> for Stored {
         encoder: &mut Encoder<W>,
         context: &mut C,
     ) -> Result<(), encode::Error<W::Error>> {
-        let (finding, verified, hidden) = match &self.0 {
-            Event::Continuity(finding) => (Some(finding.clone()), None, None),
-            Event::Verified(event) => (None, Some(event.clone()), None),
-            Event::Hidden(hidden) => (None, None, Some(hidden.clone())),
+        let (finding, verified, hidden, topics) = match &self.0 {
+            Event::Continuity(finding) => (Some(finding.clone()), None, None, None),
+            Event::Verified(event) => (None, Some(event.clone()), None, None),
+            Event::Hidden(hidden) => (None, None, Some(hidden.clone()), None),
+            Event::Topics(event) => (None, None, None, Some(event.clone())),
             event => return event.encode(encoder, context),
         };
         let tables = Vec::new();
@@ -47,6 +50,7 @@ impl<C> Encode<C> for Stored {
             finding,
             verified,
             hidden,
+            topics,
         }
         .encode(encoder, context)
     }
@@ -59,12 +63,14 @@ impl<'b, C> Decode<'b, C> for Stored {
             finding,
             verified,
             hidden,
+            topics,
             ..
         }) = Carrier::decode(decoder, context)
             && let Some(event) = finding
                 .map(Event::Continuity)
                 .or_else(|| verified.map(Event::Verified))
                 .or_else(|| hidden.map(Event::Hidden))
+                .or_else(|| topics.map(Event::Topics))
         {
             return Ok(Self(event));
         }
@@ -93,6 +99,22 @@ mod tests {
         let bytes = minicbor::to_vec([Stored(event.clone()), Stored(event.clone())]).unwrap();
         let released: Vec<Released> = minicbor::decode(&bytes).unwrap();
         assert_eq!(released, [(); 2].map(|()| Released::Skip(Vec::new())));
+        let [_, Stored(read)]: [Stored; 2] = minicbor::decode(&bytes).unwrap();
+        assert_eq!(read, event);
+    }
+
+    #[test]
+    fn earlier_releases_read_the_id_of_a_topic_as_an_event_without_effect() {
+        #[derive(Debug, PartialEq, Decode)]
+        enum Released {
+            #[n(4)]
+            Skip(#[n(0)] Vec<String>, #[n(1)] Option<Finding>),
+        }
+        let name = "orders".to_owned();
+        let event = Event::Topics(TopicEvent::Found { name, id: Some(7) });
+        let bytes = minicbor::to_vec([Stored(event.clone()), Stored(event.clone())]).unwrap();
+        let released: Vec<Released> = minicbor::decode(&bytes).unwrap();
+        assert_eq!(released, [(); 2].map(|()| Released::Skip(Vec::new(), None)));
         let [_, Stored(read)]: [Stored; 2] = minicbor::decode(&bytes).unwrap();
         assert_eq!(read, event);
     }

@@ -41,6 +41,8 @@ pub(crate) struct Publication {
 pub(crate) struct Entry {
     /// The column list.
     pub(crate) columns: Option<Vec<String>>,
+    /// The columns that the list lacks, apart from generated ones.
+    pub(super) unlisted_columns: Vec<String>,
     /// The columns that the row filter uses. `None` if there is no filter.
     filter_columns: Option<Vec<String>>,
 }
@@ -116,7 +118,7 @@ impl Publication {
             return Ok(None);
         };
         let (id, has_filters) = (found.text(4), found.is_true(10));
-        let (mut details, mut schemas) = ("NULL, NULL", Vec::new());
+        let (mut details, mut schemas) = ("NULL, NULL, NULL", Vec::new());
         if has_filters {
             details = ENTRY_DETAILS;
             let query = format!(
@@ -132,6 +134,7 @@ impl Publication {
             let entry = Entry {
                 columns: names(row, 1),
                 filter_columns: names(row, 2),
+                unlisted_columns: names(row, 3).unwrap_or_default(),
             };
             Some((RelationId(row.number(0)?), entry))
         });
@@ -175,8 +178,11 @@ pub(crate) async fn row_filter(
     session.value(&query).await
 }
 
-/// The column list, and the columns of the row filter. These are taken from its parsed form, which needs no lock.
+/// The column list, the columns of the row filter, and those that the list lacks. The parsed form of the filter needs no lock.
 const ENTRY_DETAILS: &str = "CASE WHEN r.prattrs IS NOT NULL THEN (SELECT json_agg(a.attname ORDER BY a.attnum) \
      FROM pg_catalog.pg_attribute a WHERE a.attrelid = r.prrelid AND a.attnum = ANY (r.prattrs::int2[])) END, \
      CASE WHEN r.prqual IS NOT NULL THEN (SELECT COALESCE(json_agg(a.attname), '[]') FROM pg_catalog.pg_attribute a \
-     WHERE a.attrelid = r.prrelid AND position(':varattno ' || a.attnum || ' ' IN r.prqual::text) > 0) END";
+     WHERE a.attrelid = r.prrelid AND position(':varattno ' || a.attnum || ' ' IN r.prqual::text) > 0) END, \
+     CASE WHEN r.prattrs IS NOT NULL THEN (SELECT json_agg(a.attname ORDER BY a.attnum) FROM pg_catalog.pg_attribute a \
+     WHERE a.attrelid = r.prrelid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '' \
+     AND a.attnum <> ALL (r.prattrs::int2[])) END";

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_cdc_config::{ConnectorSettings, Operation, PublicationMode};
 use flotilla_client::admin::{ConnectorFinding, FindingLevel};
-use flotilla_postgres::{PostgresError, Session, quote_identifier};
+use flotilla_postgres::{PostgresError, Session, quote_identifier, quote_literal};
 
 use super::catalog::{CatalogTable, Identity};
-use super::definition::{OPERATIONS, Publication, row_filter};
+use super::definition::{OPERATIONS, OWN_COMMENT, Publication, row_filter};
 use super::obstacle::Obstacle;
 use super::remedy::{PARTITION_TRIGGER, Remedies, partition_trigger, set_full};
 use super::survey::{Sorted, Survey};
-use super::{NOTHING_SELECTED, creation, guard, unmatched_warning};
+use super::{NOTHING_SELECTED, creation, guard, mismatch, unmatched_warning};
 
 /// Tables with the same finding are named up to this number.
 const NAMES_MAX: usize = 20;
@@ -55,6 +55,7 @@ pub(crate) async fn diagnose(
     check_harm(&remedies, &mut findings);
     check_tables(&remedies, &sorted, &mut findings);
     check_operations(&remedies, &sorted, &mut findings);
+    check_mismatch(&survey, &sorted, &mut findings);
     check_later_partitions(session, &survey, &sorted, &mut findings).await?;
     check_later_columns(session, &survey, &sorted, &mut findings).await?;
     Ok(findings.list)
@@ -108,7 +109,7 @@ async fn check_creation(
         }
     };
     // The findings about the other tables add them.
-    let sql = creation(survey, &sorted.addable);
+    let sql = creation(settings, &survey.publication, &sorted.addable);
     findings.add(FindingLevel::Error, problem, [sql]);
     Ok(false)
 }
@@ -193,6 +194,42 @@ fn check_operations(remedies: &Remedies<'_>, sorted: &Sorted<'_>, findings: &mut
     );
     let sql = first.chain(remedies.set(&format!("publish = '{all}'")));
     findings.add(FindingLevel::Warning, message, sql);
+}
+
+fn check_mismatch(survey: &Survey<'_>, sorted: &Sorted<'_>, findings: &mut Findings) {
+    if !survey.exists {
+        return;
+    }
+    if let Some(message) = mismatch::keeps_all_tables(survey) {
+        let name = quote_identifier(&survey.settings.publication);
+        let filtered = Publication {
+            has_all_tables: false,
+            ..survey.publication.clone()
+        };
+        let create = creation(survey.settings, &filtered, &sorted.captured);
+        let comment = quote_literal(OWN_COMMENT);
+        let owner = quote_identifier(&survey.settings.database.user);
+        let sql = format!(
+            "BEGIN; DROP PUBLICATION {name}; {create} COMMENT ON PUBLICATION {name} IS {comment}; \
+             ALTER PUBLICATION {name} OWNER TO {owner}; COMMIT;"
+        );
+        // A comment, because the SQL of all findings must be safe to run. A name can contain a line end.
+        let sql = sql.replace(['\n', '\r'], "\n-- ");
+        let sql = format!("-- if no other program uses the publication: {sql}");
+        findings.add(FindingLevel::Warning, message, [sql]);
+    }
+    if let Some(message) = mismatch::other_tables(survey) {
+        findings.add(FindingLevel::Warning, message, []);
+    }
+    let withheld = mismatch::withheld(survey, sorted);
+    for (table, part) in withheld.iter().take(NAMES_MAX) {
+        findings.add(FindingLevel::Warning, part.describe(table), []);
+    }
+    if withheld.len() > NAMES_MAX {
+        let more = withheld.len() - NAMES_MAX;
+        let message = format!("the publication leaves out rows or columns in {more} more cases");
+        findings.add(FindingLevel::Warning, message, []);
+    }
 }
 
 /// A new partition gets the primary key of its table, but no other replica identity. It is published at once.

@@ -8,6 +8,7 @@ mod catalog;
 mod definition;
 mod findings;
 mod guard;
+mod mismatch;
 mod obstacle;
 mod remedy;
 mod removal;
@@ -23,6 +24,7 @@ use self::definition::OWN_COMMENT;
 pub(crate) use self::definition::{Publication, row_filter};
 pub(crate) use self::findings::diagnose;
 pub(crate) use self::guard::install_guard;
+use self::mismatch::Withheld;
 use self::obstacle::{Harm, Obstacle};
 pub(crate) use self::removal::drop_own;
 use self::survey::{Sorted, Survey};
@@ -120,7 +122,7 @@ pub(crate) async fn publish(
     }
     if !survey.exists {
         let name = quote_identifier(&settings.publication);
-        let create = creation(&survey, &sorted.captured);
+        let create = creation(settings, &survey.publication, &sorted.captured);
         let comment = quote_literal(OWN_COMMENT);
         let create = format!("{create} COMMENT ON PUBLICATION {name} IS {comment}");
         session.execute(&create).await?;
@@ -159,6 +161,17 @@ pub(crate) async fn uncaptured_tables(
         )
     });
     Ok(tables.chain(unmatched).collect())
+}
+
+/// The rows and columns of captured tables that the publication does not send, each with the name of its table.
+pub(crate) async fn withheld_parts(
+    session: &Session,
+    settings: &ConnectorSettings,
+) -> Result<Vec<(String, String)>, PostgresError> {
+    let survey = Survey::take(session, settings).await?;
+    let parts = mismatch::withheld(&survey, &survey.sort()).into_iter();
+    let parts = parts.map(|(table, part)| (table.full_name(), part.describe(table)));
+    Ok(parts.collect())
 }
 
 /// Whether the stream has the new rows of a table, as in `public.outbox`, under that name and from all its partitions.
@@ -258,9 +271,12 @@ fn alteration(settings: &ConnectorSettings, action: &str, table: &CatalogTable) 
     format!("ALTER PUBLICATION {name} {action} TABLE ONLY {table}")
 }
 
-/// The statement that creates the planned publication.
-fn creation(survey: &Survey<'_>, tables: &[&CatalogTable]) -> String {
-    let planned = &survey.publication;
+/// The statement that creates a publication with the options of `planned`.
+fn creation(
+    settings: &ConnectorSettings,
+    planned: &Publication,
+    tables: &[&CatalogTable],
+) -> String {
     let names = tables.iter().map(|one| format!("ONLY {}", one.quoted()));
     let content = match tables {
         _ if planned.has_all_tables => " FOR ALL TABLES".to_owned(),
@@ -271,7 +287,7 @@ fn creation(survey: &Survey<'_>, tables: &[&CatalogTable]) -> String {
     if planned.has_stored_columns {
         options += ", publish_generated_columns = stored";
     }
-    let name = quote_identifier(&survey.settings.publication);
+    let name = quote_identifier(&settings.publication);
     format!("CREATE PUBLICATION {name}{content} WITH ({options});")
 }
 
@@ -301,6 +317,17 @@ fn describe(survey: &Survey<'_>, sorted: &Sorted<'_>) -> String {
     } else {
         parts.extend(unmatched_warning(survey));
     }
+    if survey.publication.is_own {
+        parts.extend(mismatch::keeps_all_tables(survey));
+    }
+    // No property selects rows, so a row filter does not contradict the configuration.
+    let withheld = mismatch::withheld(survey, sorted).into_iter();
+    let columns = withheld.filter(|(_, part)| matches!(part, Withheld::Columns(_)));
+    parts.extend(
+        columns
+            .take(LISTED_MAX)
+            .map(|(table, part)| part.describe(table)),
+    );
     parts.join("; ")
 }
 

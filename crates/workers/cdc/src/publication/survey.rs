@@ -109,17 +109,12 @@ impl<'a> Survey<'a> {
     /// The columns that a copy has to read, and may not.
     pub(super) fn denied_columns<'t>(&self, table: &'t CatalogTable) -> Vec<&'t String> {
         let entry = self.publication.entry(table.id, table.schema_id);
-        let listed = entry.and_then(|entry| entry.columns.as_ref());
         let filtered = entry.map(|entry| entry.filter_columns());
         let key = match &table.identity {
             Identity::Columns(key) if table.primary_key.is_empty() => key,
             _ => &table.primary_key,
         };
-        let is_sent = |column: &String| match listed {
-            Some(listed) => listed.contains(column),
-            None if table.stored_columns.contains(column) => self.publication.has_stored_columns,
-            None => !table.virtual_columns.contains(column),
-        };
+        let is_sent = |column: &String| self.sends_column(table, column);
         let is_read = |column: &&String| match column.as_str() {
             "xmin" => false,
             "ctid" | "tableoid" => key.is_empty() || !key.iter().all(is_sent),
@@ -130,6 +125,15 @@ impl<'a> Survey<'a> {
             }
         };
         table.denied_columns.iter().filter(is_read).collect()
+    }
+
+    pub(super) fn sends_column(&self, table: &CatalogTable, column: &String) -> bool {
+        let entry = self.publication.entry(table.id, table.schema_id);
+        match entry.and_then(|entry| entry.columns.as_ref()) {
+            Some(listed) => listed.contains(column),
+            None if table.stored_columns.contains(column) => self.publication.has_stored_columns,
+            None => !table.virtual_columns.contains(column),
+        }
     }
 
     /// Why the connector cannot add a table to the publication, whatever its definition is.

@@ -32,7 +32,30 @@ pub(super) struct Tally {
     withheld: u64,
     removed: u64,
     truncated: u64,
-    lacking_values: (u64, BTreeSet<usize>),
+    lacking_values: FieldCount,
+    not_sent: FieldCount,
+    defaults: FieldCount,
+}
+
+/// A number of rows, and the places of the fields that they are counted for.
+#[derive(Default)]
+struct FieldCount {
+    rows: u64,
+    places: BTreeSet<usize>,
+}
+
+impl FieldCount {
+    fn add(&mut self, places: &[usize]) {
+        self.rows += u64::from(!places.is_empty());
+        self.places.extend(places);
+    }
+
+    fn names(&self, fields: &Fields) -> String {
+        let first = self.places.iter().take(FIELDS_LISTED);
+        let names = first.map(|place| fields.name(*place));
+        let more = (self.places.len() > FIELDS_LISTED).then(|| "others".to_owned());
+        names.chain(more).collect::<Vec<_>>().join(", ")
+    }
 }
 
 impl Tally {
@@ -63,9 +86,11 @@ impl Tally {
             Verdict::Withheld => (&mut self.withheld, None),
             Verdict::Removed => (&mut self.removed, None),
             Verdict::Truncated => (&mut self.truncated, None),
-            Verdict::LacksValues(places) => {
-                self.lacking_values.1.extend(places);
-                (&mut self.lacking_values.0, None)
+            Verdict::LacksValues(places) => return self.lacking_values.add(places),
+            Verdict::StandIns { not_sent, defaults } => {
+                self.not_sent.add(not_sent);
+                self.defaults.add(defaults);
+                (&mut counts.equal, None)
             }
         };
         *count += 1;
@@ -95,15 +120,7 @@ impl Tally {
         fields: &Fields,
         unwritable: u64,
     ) -> (TableVerification, Remainder) {
-        let names = |places: &BTreeSet<usize>| {
-            let names = places
-                .iter()
-                .take(FIELDS_LISTED)
-                .map(|place| fields.name(*place));
-            let more = (places.len() > FIELDS_LISTED).then(|| "others".to_owned());
-            names.chain(more).collect::<Vec<_>>().join(", ")
-        };
-        let large = names(&self.lacking_values.1);
+        let large = self.lacking_values.names(fields);
         let unverified = [
             (unwritable, "rows cannot be written as events with a key: see the dead-letter topic".to_owned()),
             (self.shared, "rows have the same key in the topic as another row".to_owned()),
@@ -111,7 +128,7 @@ impl Tally {
             (self.maybe_deleted, "keys have no row, but deletes cannot be recognised in the topic, or not all rows have an event".to_owned()),
             (self.scattered, "keys have records in several partitions, or will have with their next change, whose order consumers do not know: the schema of the key or the number of partitions has changed; delete the topic, and run `connector resnapshot`".to_owned()),
             (self.withheld, "rows differ from their events, which snapshot.select.statement.overrides may explain; `connector resnapshot` writes them with that statement".to_owned()),
-            (self.lacking_values.0, format!("rows have unchanged large values in {large} that no event in the topic contains; `--repair` writes them")),
+            (self.lacking_values.rows, format!("rows have unchanged large values in {large} that no event in the topic contains; `--repair` writes them")),
         ];
         for (count, reason) in unverified.into_iter().filter(|(count, _)| *count > 0) {
             self.counts.unverified += count;
@@ -144,6 +161,7 @@ impl Tally {
         }
         self.counts.skipped += self.removed + self.truncated;
         let left = self.remainder();
+        self.note_stand_ins(fields);
         // Numbers are in their order then.
         self.differences
             .sort_by(|one, other| (one.key.len(), &one.key).cmp(&(other.key.len(), &other.key)));
@@ -162,6 +180,25 @@ impl Tally {
     /// Whether the table has rows that the topic lacks, and that a repair does not write.
     pub(super) fn lacks_rows(&self) -> bool {
         self.counts.expired + self.counts.skipped + self.not_copied + self.withheld > 0
+    }
+
+    fn note_stand_ins(&mut self, fields: &Fields) {
+        if self.not_sent.rows > 0 {
+            self.notes.push(format!(
+                "equal only to an earlier event: {} rows have an unchanged large value in {}, for which their latest event has \
+                 null or no field; REPLICA IDENTITY FULL prevents that",
+                self.not_sent.rows,
+                self.not_sent.names(fields)
+            ));
+        }
+        if self.defaults.rows > 0 {
+            self.notes.push(format!(
+                "equal only apart from NULL: {} rows have NULL in {}, for which their latest event has the default of the \
+                 column; `connector doctor` says how to keep NULL",
+                self.defaults.rows,
+                self.defaults.names(fields)
+            ));
+        }
     }
 
     fn remainder(&self) -> Remainder {

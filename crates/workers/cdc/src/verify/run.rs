@@ -28,7 +28,7 @@ use crate::error::CaptureError;
 use crate::limits::VERIFICATION_KEYS_MAX;
 use crate::pipeline::layout;
 use crate::progress::AvroProgress;
-use crate::publication::uncaptured_tables;
+use crate::publication::{uncaptured_tables, withheld_parts};
 
 /// The buffers of the ranges, approximately. Chunks and fetched records have leases of their own.
 const MEMORY_BYTES: usize = 5 << 20;
@@ -87,6 +87,7 @@ impl Run {
             keys_left: VERIFICATION_KEYS_MAX,
             has_caught_up: false,
         };
+        let withheld = Box::pin(self.withheld_parts()).await?;
         let mut remainders = Remainders::new();
         for name in &self.tables {
             if self.settings.is_outbox(name) {
@@ -96,7 +97,7 @@ impl Run {
             }
             let incomplete =
                 |reason: &str| not_verified(name, VerificationOutcome::Incomplete, reason);
-            let (result, left) = match Box::pin(self.verify(name, &mut shared)).await {
+            let (mut result, left) = match Box::pin(self.verify(name, &mut shared)).await {
                 Ok(compared) => compared,
                 Err(RunError::Never(reason)) => {
                     (incomplete(&reason), Remainder::everything(&reason))
@@ -112,6 +113,10 @@ impl Run {
                 }
                 Err(RunError::Failed(error)) => return Err(error),
             };
+            let parts = withheld.iter().filter(|(table, _)| table == name);
+            result
+                .notes
+                .extend(parts.map(|(_, part)| format!("not compared: {part}")));
             remainders.insert(name.clone(), left);
             shared.keys_left -= result.differences.len();
             self.assigned.add(result);
@@ -122,6 +127,12 @@ impl Run {
             Box::pin(self.add_uncaptured()).await?;
         }
         Ok(remainders)
+    }
+
+    /// Tables are read as the publication sends them, so the comparison does not see what that leaves out.
+    async fn withheld_parts(&self) -> Result<Vec<(String, String)>, CaptureError> {
+        let session = Session::connect(&self.source).await?;
+        Ok(withheld_parts(&session, &self.settings).await?)
     }
 
     /// The topics are not complete while a selected table has no events at all.
@@ -215,8 +226,7 @@ impl Run {
             deletes,
             own_tokens: &self.own_tokens,
         };
-        check
-            .run()
+        Box::pin(check.run())
             .await?
             .map_err(|reason| RunError::NotNow(reason.to_owned()))
     }

@@ -93,12 +93,14 @@ impl TableCheck<'_> {
                 .await?;
         }
         let (fields, unwritable) = (self.scan.reader.fields(), self.scan.unwritable);
-        Ok(Ok(self.tally.finish(
-            &name,
-            self.topic.as_str(),
-            fields,
-            unwritable,
-        )))
+        let (mut result, left) = self
+            .tally
+            .finish(&name, self.topic.as_str(), fields, unwritable);
+        let lost = self.scan.renderer.lost_values();
+        result
+            .notes
+            .extend(lost.map(|loss| format!("not compared: {loss}")));
+        Ok(Ok((result, left)))
     }
 
     /// Returns the bounds of the chunks, and a position after all that the queries saw. `None` if the table has changed.

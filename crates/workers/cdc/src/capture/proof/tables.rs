@@ -21,7 +21,7 @@ use crate::continuity::{
 };
 use crate::copy::Delivered;
 use crate::error::CaptureError;
-use crate::progress::{Event, Progress};
+use crate::progress::{Event, Progress, TopicEvent};
 use crate::publication::{Published, is_captured, publish};
 use crate::renamed;
 
@@ -215,7 +215,11 @@ impl TableProof {
                 });
             }
         }
+        let accepts_all = requests.clone().any(|(_, names)| names.is_empty());
         let latest = requests.last().map(|(number, _)| *number);
+        if accepts_all {
+            progress.apply(Event::Topics(TopicEvent::Accepted));
+        }
         for finding in findings {
             progress.note(finding);
         }
@@ -394,7 +398,7 @@ impl TableProof {
             if let Finding::Marked { table, gap } = &finding
                 && !gap.is_copied
             {
-                tracing::warn!(connector = %self.alarm.connector, table, cause = ?gap.cause, "the topic of a table may lack changes");
+                tracing::warn!(connector = %self.alarm.connector, table, cause = ?gap.cause(), "the topic of a table may lack changes");
             }
             progress.note(finding);
         }

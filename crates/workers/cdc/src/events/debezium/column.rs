@@ -29,6 +29,9 @@ pub(super) struct FieldWriter {
     null: Vec<u8>,
     /// The replacement for a large value that PostgreSQL did not send again.
     unchanged: Vec<u8>,
+    /// What an event lacks that has `null`, or `unchanged`, in place of the value.
+    null_loss: Option<Loss>,
+    unchanged_loss: Option<Loss>,
     pub(super) schema: serde_json::Value,
 }
 
@@ -57,6 +60,14 @@ impl FieldWriter {
         let default = default_json(&value_type, column);
         let mut null = null_json(&value_type, column, default.as_deref(), modes);
         let mut unchanged = unchanged_json(&value_type, modes);
+        let replaces_null = modes.null_is_default || modes.chain_replaces_null;
+        let mut null_loss = (replaces_null && default.is_some() && !column.is_required)
+            .then_some(Loss::NullAsDefault);
+        let mut unchanged_loss = Some(if unchanged == b"null" {
+            Loss::UnchangedAsNull
+        } else {
+            Loss::Unchanged
+        });
         let mut schema = schema(&value_type, column, default.as_deref());
         if let Some(mask) = &mask {
             let (parameter, value) = mask.parameter();
@@ -69,6 +80,8 @@ impl FieldWriter {
         if let Some(constant) = mask.as_ref().and_then(Mask::constant) {
             null = json!(constant).to_string().into_bytes();
             unchanged.clone_from(&null);
+            null_loss = None;
+            unchanged_loss = None;
         }
         let field_name = settings.avro.field_names.apply(&column.name);
         schema["field"] = field_name.as_ref().into();
@@ -84,6 +97,8 @@ impl FieldWriter {
             is_required: column.is_required,
             null,
             unchanged,
+            null_loss,
+            unchanged_loss,
             schema,
         })
     }
@@ -103,6 +118,13 @@ impl FieldWriter {
                 | ValueType::Geometry
                 | ValueType::Geography
         )
+    }
+
+    /// The losses that ordinary values of the column have.
+    pub(super) fn likely_losses(&self, has_full_identity: bool) -> impl Iterator<Item = Loss> {
+        let is_left_out = self.is_often_large() && !has_full_identity;
+        let unchanged = self.unchanged_loss.filter(|_| is_left_out);
+        self.null_loss.into_iter().chain(unchanged)
     }
 
     pub(super) fn make_optional(&mut self) {
@@ -134,12 +156,19 @@ impl FieldWriter {
     fn write_value(&self, value: &Value, out: &mut Vec<u8>) -> Result<Option<Loss>, ValueError> {
         match (text_of(value)?, &self.mask) {
             (Some(text), None) => {
+                let start = out.len();
                 self.value_type.write(text, out)?;
-                return Ok(self.value_type.loss(text));
+                return Ok(self.value_type.loss(text, &out[start..]));
             }
             (Some(text), Some(mask)) => write_text(&mask.apply(text), out),
-            (None, _) if *value == Value::Unchanged => out.extend_from_slice(&self.unchanged),
-            (None, _) => out.extend_from_slice(&self.null),
+            (None, _) if *value == Value::Unchanged => {
+                out.extend_from_slice(&self.unchanged);
+                return Ok(self.unchanged_loss);
+            }
+            (None, _) => {
+                out.extend_from_slice(&self.null);
+                return Ok(self.null_loss);
+            }
         }
         Ok(None)
     }

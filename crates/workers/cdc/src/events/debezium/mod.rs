@@ -42,8 +42,6 @@ use crate::json::in_connect_order;
 
 /// The beginning of the names of the headers that say which process has written an event.
 pub(crate) const CONTEXT_HEADERS: &str = "__debezium.context.";
-/// Names a column whose value the event does not have completely.
-const ALTERED_HEADER: &str = "__flotilla.altered";
 
 /// Which parts of a record have a schema beside them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -153,6 +151,9 @@ impl DebeziumForm {
             table
                 .write_row(part.before, None, out, &mut altered)
                 .map_err(fail)?;
+            // The header about NULL describes the row of the event. An old key has NULL for all that is unknown.
+            let is_whole_row = part.after.is_none() && matches!(old, Some(OldRow::Full(_)));
+            altered.retain(|(_, loss)| is_whole_row || *loss != Loss::NullAsDefault);
             out.extend_from_slice(b",\"after\":");
             table
                 .write_row(part.after, old, out, &mut altered)
@@ -195,13 +196,32 @@ impl DebeziumForm {
                 value: None,
                 ..event.clone()
             });
-            report(altered, change.table, &mut event, losses);
+            altered.sort_unstable();
+            altered.dedup();
+            for (place, loss) in altered {
+                losses.mark(&mut event, change.table, place, loss);
+            }
             events.push(event);
             events.extend(tombstone);
             origin.order += 1;
             origin.order_in_table += 1;
         }
         Ok(events)
+    }
+
+    /// Notes what the events of a table are likely to lack, without any of its rows.
+    pub(super) fn foresee(
+        &self,
+        settings: &ConnectorSettings,
+        table: &Table,
+        has_full_identity: bool,
+        losses: &mut Losses,
+    ) {
+        for field in DebeziumTable::new(settings, self.schemas, self.avro, table, losses).fields {
+            for loss in field.likely_losses(has_full_identity) {
+                losses.note(table, field.place, loss);
+            }
+        }
     }
 }
 
@@ -467,17 +487,4 @@ fn complete_rows(kind: ChangeKind<'_>) -> [Option<&Row>; 2] {
             .map(OldRow::row),
         new,
     ]
-}
-
-/// Names the columns whose values are not complete in the event and in the state of the connector.
-fn report(mut altered: Vec<(usize, Loss)>, table: &Table, event: &mut Event, losses: &mut Losses) {
-    altered.sort_unstable();
-    altered.dedup_by_key(|(place, _)| *place);
-    for (place, loss) in altered {
-        losses.note(table, place, loss);
-        let column = table.columns[place].name.clone();
-        event
-            .headers
-            .push((ALTERED_HEADER.to_owned(), Some(column.into())));
-    }
 }

@@ -76,7 +76,15 @@ impl ValueType {
     }
 
     /// What [`Self::write`] leaves out of an array.
-    pub(super) fn loss(&self, text: &str) -> Option<Loss> {
+    pub(super) fn loss(&self, text: &str, written: &[u8]) -> Option<Loss> {
+        if matches!(self, Self::Timestamp(_)) {
+            // The limits of 64 bits, and the milliseconds of the highest number of microseconds.
+            let is_limit = matches!(
+                written,
+                b"9223372036854775807" | b"-9223372036854775808" | b"9223372036854775"
+            );
+            return (is_limit && !text.ends_with("infinity")).then_some(Loss::TimeOutOfRange);
+        }
         let Self::Array { element, .. } = self else {
             return None;
         };

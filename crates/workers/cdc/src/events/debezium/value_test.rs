@@ -18,6 +18,7 @@ const MODES: ValueModes = ValueModes {
     hstore: HstoreMode::Json,
     placeholder: String::new(),
     null_is_default: true,
+    chain_replaces_null: false,
     has_unknown_types: false,
 };
 

@@ -13,8 +13,13 @@ pub(crate) const ABSENT: u32 = 0;
 pub(crate) const UNCHANGED: u32 = 1;
 /// The checksum of `null`.
 pub(crate) const NULL: u32 = 2;
-/// A bit beside a checksum: the event has `null`, which also stands for an unchanged large value of this field.
+/// A bit beside a checksum: the event looks the same if the column is NULL.
 pub(crate) const OR_NULL: u32 = 1 << 31;
+/// A bit beside a checksum: the event has `null`, or no field, in place of an unchanged large value.
+pub(crate) const NOT_SENT: u32 = 1 << 30;
+/// A bit beside a checksum: the event has the default of the column.
+pub(crate) const DEFAULT: u32 = 1 << 29;
+pub(crate) const FLAGS: u32 = OR_NULL | NOT_SENT | DEFAULT;
 /// PostgreSQL hardly ever stores a value outside of its row if its JSON is shorter.
 const LARGE_VALUE_BYTES_MIN: usize = 64;
 const CHECKSUM_BYTES: usize = size_of::<u32>();
@@ -26,6 +31,8 @@ const FIELDS_MAX: usize = 2_000;
 pub(crate) struct Fields {
     fields: Vec<Field>,
     places: HashMap<Vec<u8>, usize>,
+    /// The places by the names of the columns, which headers have.
+    columns: HashMap<Vec<u8>, usize>,
     /// Differs between verifications, so that two values do not collide twice.
     hasher: RandomState,
 }
@@ -37,6 +44,10 @@ struct Field {
     is_ignored: bool,
     /// What events contain for an unchanged large value. For some types, such as `float8[]`, it is `null`.
     placeholder: Option<Vec<u8>>,
+    /// What events contain for NULL, if the column has a default that replaces it.
+    default: Option<Vec<u8>>,
+    /// The checksum for NULL if no default replaces it. A mask can have another value than `null`.
+    null: u32,
     /// In a row of the table.
     has_large_value: bool,
 }
@@ -65,6 +76,22 @@ impl Fields {
         }
     }
 
+    /// For NULL, events have `written`. They would have `exact` if no default replaced it.
+    pub(super) fn set_null(&mut self, name: &[u8], written: &[u8], exact: &[u8]) {
+        let null = self.checksum(exact);
+        if let Some(place) = self.places.get(name) {
+            let field = &mut self.fields[*place];
+            field.default = (written != exact).then(|| written.to_vec());
+            field.null = null;
+        }
+    }
+
+    pub(super) fn set_column(&mut self, column: &str, field: &str) {
+        if let Some(place) = self.places.get(&written(field)) {
+            self.columns.insert(column.into(), *place);
+        }
+    }
+
     /// Replaces `out` with the checksums of a row. Fields that the table does not have are left out: their columns were dropped
     /// or excluded. Returns the number of the other fields.
     pub(super) fn write(&self, row: &[u8], out: &mut Vec<u8>) -> usize {
@@ -80,24 +107,21 @@ impl Fields {
                 continue;
             }
             known += 1;
-            if value == b"null" {
-                set(out, place, NULL);
+            let checksum = if value == b"null" {
+                NULL
             } else if field.placeholder.as_deref() == Some(value) {
-                set(out, place, UNCHANGED);
+                UNCHANGED
+            } else if field.default.as_deref() == Some(value) {
+                self.checksum(value) | OR_NULL | DEFAULT
             } else {
-                let mut hasher = self.hasher.build_hasher();
-                hasher.write(value);
-                set(
-                    out,
-                    place,
-                    (hasher.finish() as u32 & !OR_NULL).max(NULL + 1),
-                );
-            }
+                self.checksum(value)
+            };
+            set(out, place, checksum);
         }
         known
     }
 
-    /// Marks the nulls of an update that can also be unchanged large values.
+    /// Marks the nulls of an update that can also be unchanged large values. Events of Debezium have no header that says so.
     pub(super) fn mark_ambiguous_nulls(&self, out: &mut [u8]) {
         let (checksums, _) = out.as_chunks_mut::<CHECKSUM_BYTES>();
         for (field, checksum) in self.fields.iter().zip(checksums) {
@@ -105,7 +129,7 @@ impl Fields {
                 && *checksum == NULL.to_le_bytes()
                 && field.placeholder.as_deref() == Some(b"null".as_slice())
             {
-                *checksum = (UNCHANGED | OR_NULL).to_le_bytes();
+                *checksum = (UNCHANGED | OR_NULL | NOT_SENT).to_le_bytes();
             }
         }
     }
@@ -120,9 +144,35 @@ impl Fields {
         }
     }
 
+    /// A header says that the column is unchanged. A placeholder or a mask needs no correction.
+    pub(super) fn mark_not_sent(&self, column: &[u8], out: &mut [u8]) {
+        if let Some(place) = self.columns.get(column)
+            && let Some(found) = checksum_at(out, *place)
+            && (found == ABSENT || found == NULL || found & OR_NULL != 0)
+        {
+            set(out, *place, UNCHANGED | NOT_SENT);
+        }
+    }
+
+    /// A header says that the column is NULL. The event has the default of its time.
+    pub(super) fn mark_null(&self, column: &[u8], out: &mut [u8]) {
+        if let Some(place) = self.columns.get(column) {
+            set(out, *place, self.fields[*place].null | DEFAULT);
+        }
+    }
+
     pub(crate) fn name(&self, place: usize) -> String {
         let name = String::from_utf8_lossy(&self.fields[place].name);
         unquoted(&format!("\"{name}\""))
+    }
+
+    fn checksum(&self, value: &[u8]) -> u32 {
+        if value == b"null" {
+            return NULL;
+        }
+        let mut hasher = self.hasher.build_hasher();
+        hasher.write(value);
+        (hasher.finish() as u32 & !FLAGS).max(NULL + 1)
     }
 
     /// Most events have the fields in the same order, which saves a lookup.
@@ -144,6 +194,8 @@ impl Fields {
             name: name.to_vec(),
             is_ignored: false,
             placeholder: None,
+            default: None,
+            null: NULL,
             has_large_value: false,
         });
         Some(place)
@@ -160,6 +212,10 @@ pub(crate) fn checksums(row: &[u8]) -> impl Iterator<Item = u32> {
 pub(super) fn written(name: &str) -> Vec<u8> {
     let quoted = flotilla_json::quoted(name);
     quoted.as_bytes()[1..quoted.len() - 1].to_vec()
+}
+
+fn checksum_at(row: &[u8], place: usize) -> Option<u32> {
+    checksums(row).nth(place)
 }
 
 fn set(out: &mut [u8], place: usize, checksum: u32) {

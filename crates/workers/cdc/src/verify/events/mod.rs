@@ -8,7 +8,9 @@ mod reader;
 mod renderer;
 
 pub(super) use self::avro::RecordDecoder;
-pub(super) use self::fields::{ABSENT, Fields, NULL, OR_NULL, UNCHANGED, checksums};
+pub(super) use self::fields::{
+    ABSENT, DEFAULT, FLAGS, Fields, NOT_SENT, NULL, OR_NULL, UNCHANGED, checksums,
+};
 pub(super) use self::former_keys::FormerKeys;
 pub(super) use self::json::payload;
 pub(super) use self::reader::{EventReader, Meaning};

@@ -6,6 +6,7 @@ use flotilla_postgres::Lsn;
 use super::fields::Fields;
 use super::json::{before, is_object, member, members, payload};
 use crate::event::Event;
+use crate::events::{NULL_HEADER, UNCHANGED_HEADER};
 
 /// The fields of `source` that are the same in all events of a table, and differ between tables and between connectors.
 const SOURCE_NAMES: [&[u8]; 5] = [b"connector", b"name", b"db", b"schema", b"table"];
@@ -126,7 +127,19 @@ impl EventReader {
         if is_of_other_connector || is_of_other_table {
             return Meaning::Unrelated.into();
         }
-        self.read_value(key, record.value.as_deref(), checksums)
+        let reading = self.read_value(key, record.value.as_deref(), checksums);
+        if matches!(reading.meaning, Meaning::Row { .. }) {
+            for header in &record.headers {
+                match (header.key.as_str(), &header.value) {
+                    (UNCHANGED_HEADER, Some(column)) => {
+                        self.fields.mark_not_sent(column, checksums)
+                    }
+                    (NULL_HEADER, Some(column)) => self.fields.mark_null(column, checksums),
+                    _ => {}
+                }
+            }
+        }
+        reading
     }
 
     pub(super) fn read_value(

@@ -16,7 +16,8 @@ use super::json::{is_object, member, members, payload, replaced};
 use super::reader::{EventReader, Meaning};
 use crate::change::{Change, ChangeKind, CopyPlace, Origin, Table};
 use crate::event::Event;
-use crate::pipeline::{KeyLayout, Layout, Pipeline, RowLayout};
+use crate::events::NULL_HEADER;
+use crate::pipeline::{KeyLayout, Layout, Pipeline, RowLayout, keeping_nulls};
 
 /// How transformations mark the row of a delete.
 const DELETE_MARKS: [&[u8]; 3] = [b"\"d\"", b"\"true\"", b"true"];
@@ -25,6 +26,8 @@ pub(crate) struct Renderer {
     settings: ConnectorSettings,
     pipeline: Pipeline,
     table: Table,
+    /// Writes NULL where the capture writes the default of a column.
+    exact: (Pipeline, Table),
     /// Keys are objects with the names of their columns.
     has_named_keys: bool,
     /// Copied rows have no events, so rows are written as inserts.
@@ -47,6 +50,7 @@ impl Renderer {
             settings: settings.clone(),
             pipeline: Pipeline::new(settings),
             table: table.clone(),
+            exact: exact_pipeline(settings, table),
             has_named_keys: matches!(layout.key, KeyLayout::Columns),
             skips_reads: settings.skipped.contains(&Operation::Read),
             has_own_form: settings.format == EventFormat::Kbroker,
@@ -71,6 +75,7 @@ impl Renderer {
         settings.keys.clear();
         Self {
             pipeline: Pipeline::new(&settings),
+            exact: exact_pipeline(&settings, &table),
             settings,
             table,
             ..*self
@@ -78,15 +83,29 @@ impl Renderer {
     }
 
     /// The event of a copied row. `None` if the row cannot be written, or has no key.
+    ///
+    /// NULL stays null in its value. The default of today says nothing about earlier events, and must not replace their null.
     pub(crate) fn row(&mut self, row: &Row, origin: Origin) -> Option<Event> {
-        let place = CopyPlace::default();
-        let kind = if self.skips_reads {
-            ChangeKind::Insert { new: row }
-        } else {
-            ChangeKind::Read { row, place }
-        };
-        let event = self.events(kind, origin).pop();
-        event.filter(|event| event.key.is_some() && event.value.is_some())
+        let mut values = self.table.columns.iter().zip(&row.0);
+        let has_default = values.any(|(column, value)| {
+            *value == Value::Null && !column.is_required && column.default.is_some()
+        });
+        let mut event = self.written_row(row, origin)?;
+        if has_default && !self.has_own_form {
+            let kind = self.kind_of(row);
+            let (pipeline, table) = &mut self.exact;
+            if let Some(exact) = decoded_events(pipeline, table, kind, origin).pop() {
+                event.value = exact.value;
+                event.avro.value = exact.avro.value;
+                event.headers.retain(|(name, _)| name != NULL_HEADER);
+            }
+        }
+        Some(event)
+    }
+
+    /// What the events of the rows so far lack, so that it cannot be compared.
+    pub(crate) fn lost_values(&self) -> impl Iterator<Item = String> {
+        self.pipeline.losses().warnings_of_rows()
     }
 
     /// Learns the form of the events from one of the `rows`. Returns `None` if not even a made-up row has an event.
@@ -134,11 +153,16 @@ impl Renderer {
             )
             .pop();
         let update = update.and_then(|event| event.value).unwrap_or_default();
-        let empty = self
-            .row(&key, origin)
-            .and_then(|event| event.value)
-            .unwrap_or_default();
+        let [empty, exact] = [self.written_row(&key, origin), self.row(&key, origin)]
+            .map(|event| event.and_then(|event| event.value).unwrap_or_default());
         let empty = reader.row(&empty);
+        for (name, value) in members(reader.row(&exact)) {
+            let written = member(empty, name).unwrap_or(value);
+            reader.fields.set_null(name, written, value);
+        }
+        for (column, field) in &layout.fields {
+            reader.fields.set_column(column, field);
+        }
         for (name, value) in members(reader.row(&update)) {
             let is_value = |row| member(row, name) == Some(value);
             let is_placeholder = if value == b"null" {
@@ -271,17 +295,46 @@ impl Renderer {
         self.events(ChangeKind::Delete { old: &old }, origin)
     }
 
-    /// With JSON in place of Avro. Empty if the change cannot be written.
-    fn events(&mut self, kind: ChangeKind<'_>, origin: Origin) -> Vec<Event> {
-        let change = Change {
-            table: &self.table,
-            kind,
-            origin,
-        };
-        let events = self.pipeline.table_events(&change).unwrap_or_default();
-        let decoded: Option<Vec<_>> = events.into_iter().map(Event::into_decoded).collect();
-        decoded.unwrap_or_default()
+    /// The event of a copied row, as the capture writes it.
+    fn written_row(&mut self, row: &Row, origin: Origin) -> Option<Event> {
+        let event = self.events(self.kind_of(row), origin).pop();
+        event.filter(|event| event.key.is_some() && event.value.is_some())
     }
+
+    fn kind_of<'a>(&self, row: &'a Row) -> ChangeKind<'a> {
+        if self.skips_reads {
+            ChangeKind::Insert { new: row }
+        } else {
+            let place = CopyPlace::default();
+            ChangeKind::Read { row, place }
+        }
+    }
+
+    fn events(&mut self, kind: ChangeKind<'_>, origin: Origin) -> Vec<Event> {
+        decoded_events(&mut self.pipeline, &self.table, kind, origin)
+    }
+}
+
+fn exact_pipeline(settings: &ConnectorSettings, table: &Table) -> (Pipeline, Table) {
+    let (settings, table) = keeping_nulls(settings, table);
+    (Pipeline::new(&settings), table)
+}
+
+/// With JSON in place of Avro. Empty if the change cannot be written.
+fn decoded_events(
+    pipeline: &mut Pipeline,
+    table: &Table,
+    kind: ChangeKind<'_>,
+    origin: Origin,
+) -> Vec<Event> {
+    let change = Change {
+        table,
+        kind,
+        origin,
+    };
+    let events = pipeline.table_events(&change).unwrap_or_default();
+    let decoded: Option<Vec<_>> = events.into_iter().map(Event::into_decoded).collect();
+    decoded.unwrap_or_default()
 }
 
 /// The fields beside the columns in the `example` of a row, as they are written in JSON.

@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use super::entry::{Content, Entry, Stamp};
-use crate::verify::events::{ABSENT, Deletes, NULL, OR_NULL, UNCHANGED, checksums};
+use crate::verify::events::{
+    ABSENT, DEFAULT, Deletes, FLAGS, NOT_SENT, NULL, OR_NULL, UNCHANGED, checksums,
+};
 
 /// What can explain a difference.
 #[derive(Clone, Debug)]
@@ -32,6 +34,13 @@ pub(crate) struct Rules {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Equal,
+    /// Equal, but the latest event has something else in place of the values of these fields.
+    StandIns {
+        /// Null, or no field, for an unchanged large value.
+        not_sent: Vec<usize>,
+        /// The default of the column for NULL.
+        defaults: Vec<usize>,
+    },
     Missing {
         chunk: u32,
     },
@@ -196,13 +205,13 @@ impl Key {
 
     /// With the large values of the previous event in place of unchanged ones, as a consumer keeps them.
     fn completed(&self, new: &[u8]) -> Box<[u8]> {
-        let is_unchanged = |checksum: u32| checksum & !OR_NULL == UNCHANGED;
+        let is_unchanged = |checksum: u32| checksum & !FLAGS == UNCHANGED;
         match &self.latest {
             Some((_, State::Row(old))) if checksums(new).any(is_unchanged) => {
                 let mut old = checksums(old);
                 let merged = checksums(new).map(|checksum| match old.next() {
                     Some(old) if is_unchanged(checksum) && old != ABSENT => {
-                        old | (checksum & OR_NULL)
+                        old | (checksum & FLAGS)
                     }
                     _ => checksum,
                 });
@@ -225,7 +234,9 @@ impl Key {
             _ if self.row_count > 1 => Verdict::Shared(self.row_count),
             (Some(row), None) => self.without_record(row, rules),
             (Some(row), Some((stamp, state))) => match compare(row, stamp, state, rules) {
-                Verdict::Equal if self.is_scattered || stamp.partition != row.partition => {
+                Verdict::Equal | Verdict::StandIns { .. }
+                    if self.is_scattered || stamp.partition != row.partition =>
+                {
                     Verdict::Scattered
                 }
                 verdict => verdict,
@@ -237,7 +248,7 @@ impl Key {
                 .truncate
                 .is_some_and(|truncate| rules.is_new(&truncate));
         Some(match verdict {
-            Verdict::Equal => verdict,
+            Verdict::Equal | Verdict::StandIns { .. } => verdict,
             _ if is_changed => Verdict::Changed,
             Verdict::Missing { .. } | Verdict::Different { .. } if rules.has_statement => {
                 Verdict::Withheld
@@ -271,14 +282,22 @@ fn without_row(stamp: &Stamp, rules: &Rules) -> Verdict {
 }
 
 fn compare(row: &TableRow, stamp: &Stamp, state: &State, rules: &Rules) -> Verdict {
-    let (mut different, mut unchanged) = (Vec::new(), Vec::new());
+    let mut different = Vec::new();
+    let mut unchanged = Vec::new();
+    let mut not_sent = Vec::new();
+    let mut defaults = Vec::new();
     if let State::Row(record) = state {
         let mut record = checksums(record);
         for (place, expected) in checksums(&row.checksums).enumerate() {
+            let expected = expected & !FLAGS;
             let found = record.next().unwrap_or(ABSENT);
-            match found & !OR_NULL {
-                _ if expected == NULL && found & OR_NULL != 0 => {}
-                found if found == expected || expected == ABSENT => {}
+            let has = |flag: u32| found & flag != 0;
+            match found & !FLAGS {
+                _ if expected == ABSENT => {}
+                found if expected == NULL && (found == NULL || has(OR_NULL)) => {
+                    defaults.extend(has(DEFAULT).then_some(place));
+                }
+                found if found == expected => not_sent.extend(has(NOT_SENT).then_some(place)),
                 // The column was added after the event.
                 ABSENT if expected == NULL => {}
                 UNCHANGED if !rules.needs_large_values => unchanged.push(place),
@@ -298,6 +317,8 @@ fn compare(row: &TableRow, stamp: &Stamp, state: &State, rules: &Rules) -> Verdi
         }
     } else if !unchanged.is_empty() {
         Verdict::LacksValues(unchanged)
+    } else if !not_sent.is_empty() || !defaults.is_empty() {
+        Verdict::StandIns { not_sent, defaults }
     } else {
         Verdict::Equal
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::{Comparison, Content, Entry, Rules, Stamp, Verdict};
-use crate::verify::events::{ABSENT, Deletes, NULL, OR_NULL, UNCHANGED};
+use crate::verify::events::{ABSENT, DEFAULT, Deletes, NOT_SENT, NULL, OR_NULL, UNCHANGED};
 
 const PARTITIONS: u32 = 3;
 
@@ -181,6 +181,37 @@ proptest! {
             };
             prop_assert!(is_right, "{key}: {verdict:?}");
         }
+    }
+}
+
+#[test]
+fn stand_ins_are_named_and_equal_only_what_they_stand_for() {
+    const OTHER: u32 = 99;
+    let verdict = |in_event, in_table: Option<u32>| {
+        let mut model = model(&[Step::Write(0), Step::Touch(0)]);
+        model.records[1].2.as_mut().unwrap()[1] = in_event;
+        let [small, large] = model.table[&0];
+        let table = BTreeMap::from([(0, [small, in_table.unwrap_or(large)])]);
+        model.verdicts(&table, &model.rules()).remove(&0).unwrap()
+    };
+    let stand_ins = |not_sent, defaults| Verdict::StandIns { not_sent, defaults };
+    let different = Verdict::Different {
+        chunk: 0,
+        fields: vec![1],
+    };
+    let marked_unchanged = UNCHANGED | NOT_SENT;
+    let marked_null = NULL | DEFAULT;
+    let unmarked_default = OTHER | OR_NULL | DEFAULT;
+    for (in_event, in_table, expected) in [
+        (marked_unchanged, None, stand_ins(vec![1], vec![])),
+        (marked_unchanged, Some(NULL), different.clone()),
+        (marked_null, Some(NULL), stand_ins(vec![], vec![1])),
+        (marked_null, Some(OTHER), different),
+        (unmarked_default, Some(NULL), stand_ins(vec![], vec![1])),
+        (unmarked_default, Some(unmarked_default), Verdict::Equal),
+        (NULL, Some(NULL), Verdict::Equal),
+    ] {
+        assert_eq!(verdict(in_event, in_table), expected, "{in_event:x}");
     }
 }
 
