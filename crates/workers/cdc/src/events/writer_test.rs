@@ -367,3 +367,94 @@ fn an_invalid_value_names_its_table_and_column() {
         "table public.orders: the value of the column \"price\" is not a valid integer"
     );
 }
+
+/// The headers of Flotilla, as in `unchanged=name`.
+fn marks(event: &Event) -> Vec<String> {
+    let marks = event.headers.iter().filter_map(|(name, column)| {
+        let column = String::from_utf8_lossy(column.as_ref()?);
+        Some(format!("{}={column}", name.strip_prefix("__flotilla.")?))
+    });
+    marks.collect()
+}
+
+/// The marks of the first event of a change, and the warnings.
+fn marks_of(format: EventFormat, table: &Table, kind: ChangeKind<'_>) -> (Vec<String>, String) {
+    let mut writer = EventWriter::new(settings(format));
+    let change = Change {
+        table,
+        kind,
+        origin: origin(1),
+    };
+    let events = writer.write(&change).unwrap();
+    (marks(&events[0]), writer.losses().warnings().collect())
+}
+
+#[test]
+fn unchanged_value_has_a_header_and_a_warning_only_without_a_placeholder() {
+    let new = row(["1", "~", "5"]);
+    let update = ChangeKind::Update {
+        old: None,
+        new: &new,
+    };
+    for (element, is_null) in [
+        ("text", false),
+        ("int4", false),
+        ("uuid", false),
+        ("float4", true),
+        ("bool", true),
+        ("numeric", true),
+        ("timestamptz", true),
+    ] {
+        let mut table = orders();
+        let column = &mut table.columns[1];
+        let element = Arc::new(TypeDefinition {
+            name: element.to_owned(),
+            ..(*column.definition).clone()
+        });
+        Arc::make_mut(&mut column.definition).kind = TypeKind::Array {
+            element,
+            delimiter: ',',
+        };
+        for (format, warns) in [(DEBEZIUM, is_null), (EventFormat::Kbroker, false)] {
+            let (marks, warnings) = marks_of(format, &table, update);
+            assert_eq!(marks, ["unchanged=name"]);
+            assert_eq!(warnings.contains("public.orders.name"), warns, "{warnings}");
+        }
+    }
+}
+
+#[test]
+fn default_for_null_has_a_header_only_if_the_row_is_known_to_have_null() {
+    let mut table = orders();
+    table.columns[2].default = Some("7".to_owned());
+    let null = row(["1", "pen", "-"]);
+    let seven = row(["1", "pen", "7"]);
+    let whole = OldRow::Full(null.clone());
+    let key = OldRow::Key(row(["1", "-", "-"]));
+    let update = ChangeKind::Update {
+        old: Some(&whole),
+        new: &seven,
+    };
+    for (kind, expected) in [
+        (ChangeKind::Insert { new: &null }, &["null=price"][..]),
+        (ChangeKind::Delete { old: &whole }, &["null=price"]),
+        (ChangeKind::Delete { old: &key }, &[]),
+        (update, &[]),
+    ] {
+        assert_eq!(marks_of(DEBEZIUM, &table, kind).0, expected, "{kind:?}");
+    }
+}
+
+#[test]
+fn time_beyond_64_bits_has_a_header() {
+    let mut table = orders();
+    Arc::make_mut(&mut table.columns[1].definition).name = "timestamp".to_owned();
+    for (time, expected) in [
+        ("294276-12-31 00:00:00", &["altered=name"][..]),
+        ("infinity", &[]),
+    ] {
+        let new = row(["1", time, "5"]);
+        let (marks, _) = marks_of(DEBEZIUM, &table, ChangeKind::Insert { new: &new });
+        assert_eq!(marks, expected, "{time}");
+    }
+}

@@ -6,10 +6,10 @@ use flotilla_cdc_config::{
 use flotilla_client::TopicName;
 use flotilla_transforms::{Encoding, Encodings, Handover, Record, TransformError, Transformer};
 
-use super::nulls::replaces_null;
+use super::nulls::chain_replaces_null;
 use crate::change::{Origin, Table};
 use crate::event::{Event, EventError};
-use crate::events::{AvroParts, CONTEXT_HEADERS};
+use crate::events::{AvroParts, CONTEXT_HEADERS, NULL_HEADER};
 
 pub(super) struct Chained {
     transformer: Transformer,
@@ -38,7 +38,7 @@ impl Chained {
     pub(super) fn take_from(settings: &mut ConnectorSettings) -> Option<Self> {
         let chain = settings.chain.take()?;
         settings.values.null_is_default = false;
-        settings.values.chain_replaces_null = replaces_null(&chain);
+        settings.values.chain_replaces_null = chain_replaces_null(&chain);
         let encoding = match &mut settings.format {
             EventFormat::Kbroker => Encoding::Schemaless,
             EventFormat::Debezium {
@@ -135,7 +135,7 @@ impl Chained {
             Some(Handover::Route(headers)) => headers,
             None => Vec::new(),
         };
-        headers.retain(|(name, _)| !name.starts_with(CONTEXT_HEADERS));
+        headers.retain(|(name, _)| !name.starts_with(CONTEXT_HEADERS) && name != NULL_HEADER);
         let Some(mut event) = route()?.pop() else {
             return Ok(Vec::new());
         };

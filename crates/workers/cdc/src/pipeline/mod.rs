@@ -21,7 +21,7 @@ use flotilla_cdc_config::{ConnectorSettings, RowEvents};
 use self::chained::Chained;
 pub(crate) use self::concealment::{conceals_columns, visible_part};
 pub(crate) use self::layout::{KeyLayout, Layout, RowLayout, layout};
-pub(crate) use self::nulls::keeping_nulls;
+pub(crate) use self::nulls::{keeping_nulls, replaces_null};
 use crate::change::{Change, ChangeKind, Origin, Table};
 use crate::event::{Event, EventError};
 use crate::events::{EventWriter, Losses, OutboxColumns, key_columns};

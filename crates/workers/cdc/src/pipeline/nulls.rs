@@ -1,11 +1,21 @@
 //! Where NULL becomes the default of its column, as in Kafka Connect, and how to prevent that.
 
-use flotilla_cdc_config::{Action, Chain, ConnectorSettings, Converter, DeletedRows, Edit, Side};
+use flotilla_cdc_config::{
+    Action, Chain, ConnectorSettings, Converter, DeletedRows, Edit, EventFormat, Side,
+};
 
 use crate::change::Table;
 
+pub(crate) fn replaces_null(settings: &ConnectorSettings) -> bool {
+    match &settings.chain {
+        _ if settings.format == EventFormat::Kbroker => false,
+        Some(chain) => chain_replaces_null(chain),
+        None => settings.values.null_is_default,
+    }
+}
+
 /// Whether the converter of values or a transformation replaces NULL.
-pub(super) fn replaces_null(chain: &Chain) -> bool {
+pub(super) fn chain_replaces_null(chain: &Chain) -> bool {
     let by_converter = match chain.converters.value {
         Converter::Json {
             null_is_default, ..

@@ -21,6 +21,8 @@ pub(crate) struct EventReader {
     pub(super) has_envelope: bool,
     /// A change of the key is one update, and only its `before` says that the old key is gone.
     pub(super) has_moves: bool,
+    /// The connector replaces NULL with defaults. Otherwise, an earlier event that has done so is a difference.
+    pub(super) accepts_defaults: bool,
     /// A field and its value that only the rows of deletes have.
     pub(super) delete_marker: Option<(Vec<u8>, Vec<u8>)>,
     /// The schema before the payload of most values. It is skipped without being parsed.
@@ -78,6 +80,7 @@ impl EventReader {
             fields: Fields::default(),
             has_envelope,
             has_moves: false,
+            accepts_defaults: false,
             delete_marker: None,
             frame: before(value, content).to_vec(),
             source: SOURCE_NAMES.map(|name| Some(member(source?, name)?.to_vec())),
@@ -134,7 +137,9 @@ impl EventReader {
                     (UNCHANGED_HEADER, Some(column)) => {
                         self.fields.mark_not_sent(column, checksums)
                     }
-                    (NULL_HEADER, Some(column)) => self.fields.mark_null(column, checksums),
+                    (NULL_HEADER, Some(column)) if self.accepts_defaults => {
+                        self.fields.mark_null(column, checksums)
+                    }
                     _ => {}
                 }
             }

@@ -17,7 +17,7 @@ use super::reader::{EventReader, Meaning};
 use crate::change::{Change, ChangeKind, CopyPlace, Origin, Table};
 use crate::event::Event;
 use crate::events::NULL_HEADER;
-use crate::pipeline::{KeyLayout, Layout, Pipeline, RowLayout, keeping_nulls};
+use crate::pipeline::{KeyLayout, Layout, Pipeline, RowLayout, keeping_nulls, replaces_null};
 
 /// How transformations mark the row of a delete.
 const DELETE_MARKS: [&[u8]; 3] = [b"\"d\"", b"\"true\"", b"true"];
@@ -26,8 +26,8 @@ pub(crate) struct Renderer {
     settings: ConnectorSettings,
     pipeline: Pipeline,
     table: Table,
-    /// Writes NULL where the capture writes the default of a column.
-    exact: (Pipeline, Table),
+    /// Writes NULL where the capture writes the default of a column. `None` if it never does.
+    exact: Option<(Pipeline, Table)>,
     /// Keys are objects with the names of their columns.
     has_named_keys: bool,
     /// Copied rows have no events, so rows are written as inserts.
@@ -91,14 +91,14 @@ impl Renderer {
             *value == Value::Null && !column.is_required && column.default.is_some()
         });
         let mut event = self.written_row(row, origin)?;
-        if has_default && !self.has_own_form {
-            let kind = self.kind_of(row);
-            let (pipeline, table) = &mut self.exact;
-            if let Some(exact) = decoded_events(pipeline, table, kind, origin).pop() {
-                event.value = exact.value;
-                event.avro.value = exact.avro.value;
-                event.headers.retain(|(name, _)| name != NULL_HEADER);
-            }
+        let kind = self.kind_of(row);
+        if has_default
+            && let Some((pipeline, table)) = &mut self.exact
+            && let Some(exact) = decoded_events(pipeline, table, kind, origin).pop()
+        {
+            event.value = exact.value;
+            event.avro.value = exact.avro.value;
+            event.headers.retain(|(name, _)| name != NULL_HEADER);
         }
         Some(event)
     }
@@ -121,6 +121,7 @@ impl Renderer {
         let (row, event) = candidates.find_map(|row| Some((row, self.row(row, origin)?)))?;
         let mut reader = EventReader::new(&event, matches!(layout.row, RowLayout::After));
         reader.has_moves = self.has_own_form;
+        reader.accepts_defaults = self.exact.is_some();
         let example = reader.row(event.value.as_deref()?);
         reader.fields.learn(example);
         let ignored = ignored_fields(&layout.row, example);
@@ -315,9 +316,11 @@ impl Renderer {
     }
 }
 
-fn exact_pipeline(settings: &ConnectorSettings, table: &Table) -> (Pipeline, Table) {
-    let (settings, table) = keeping_nulls(settings, table);
-    (Pipeline::new(&settings), table)
+fn exact_pipeline(settings: &ConnectorSettings, table: &Table) -> Option<(Pipeline, Table)> {
+    replaces_null(settings).then(|| {
+        let (settings, table) = keeping_nulls(settings, table);
+        (Pipeline::new(&settings), table)
+    })
 }
 
 /// With JSON in place of Avro. Empty if the change cannot be written.
