@@ -123,8 +123,12 @@ async fn deleted_topic_is_a_gap() {
     wait_until_equal(&client, &session, &["items"]).await;
     wait_for_detail(&client, |detail| detail.contains("placed was deleted")).await;
 
-    phase("an idle table without a key is copied again");
+    phase(
+        "the deleted topic of an idle table is named, and the table is copied again when the topic exists",
+    );
     admin.delete_topic(&name("notes")).await.unwrap();
+    wait_for_detail(&client, |detail| detail.contains("notes was deleted")).await;
+    create(&client, &name("notes"), 1, 1).await;
     until("the topic has the row again", TIMEOUT, async || {
         (column(&client, "notes", "id").await == [json!(1)]).then_some(())
     })

@@ -94,6 +94,17 @@ pub(crate) fn warning(connector: &str, progress: &Progress) -> Option<String> {
     })
 }
 
+/// For deleted topics whose tables are not marked yet.
+pub(crate) fn missing_warning(connector: &str, topics: &[&str]) -> Option<String> {
+    (!topics.is_empty()).then(|| {
+        format!(
+            "topic {} was deleted, so its events are missing: restore it, or let the connector write the present rows of its \
+             tables again, at the next change or after `flotilla connector restart {connector}`",
+            list(topics)
+        )
+    })
+}
+
 /// The doctor's warnings. They include deletions that a paused or stopped connector has not seen yet.
 pub(crate) async fn diagnose(
     client: &Client,
@@ -107,11 +118,6 @@ pub(crate) async fn diagnose(
     });
     let deleted: Vec<_> = deleted.map(|topic| topic.name.as_str()).collect();
     let mut warnings = Vec::from_iter(warning(connector, progress));
-    if !deleted.is_empty() {
-        warnings.push(format!(
-            "topic {} was deleted with the events of this connector: it fills the topics of tables again when it runs",
-            list(&deleted)
-        ));
-    }
+    warnings.extend(missing_warning(connector, &deleted));
     Ok(warnings)
 }

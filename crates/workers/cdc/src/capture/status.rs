@@ -43,8 +43,8 @@ pub(super) struct Observed<'a> {
     /// What events lack. Empty if they lack nothing.
     pub(super) values: String,
     pub(super) losses: Losses,
-    /// Topics that lack their earlier events, and belong to no table that can be repaired.
-    pub(super) topics_warning: Option<String>,
+    /// About deleted topics whose tables are not marked.
+    pub(super) topic_warnings: [Option<String>; 2],
     /// Hidden columns that keys show.
     pub(super) shown_keys: Option<String>,
     /// About signals, replica identities and topics. Empty if there is nothing to say.
@@ -120,14 +120,18 @@ impl Status {
         let left_out = Some(observed.tables_warning.clone());
         let warnings = [
             observed.gaps_warning.clone(),
-            observed.topics_warning.clone(),
             early,
             self.log_warning.clone(),
             observed.archive_warning.clone(),
             left_out,
             unknown,
         ];
-        let warnings = warnings.into_iter().flatten();
+        let warnings = observed
+            .topic_warnings
+            .clone()
+            .into_iter()
+            .chain(warnings)
+            .flatten();
         let warnings = warnings.chain([observed.values.clone(), observed.controls.clone()]);
         let warnings = warnings.chain(observed.shown_keys.clone());
         let warnings = warnings.chain([observed.server_warning.clone()]);

@@ -1,7 +1,8 @@
 //! Treats the deletion of a topic as a gap of its tables.
 //!
-//! A capture marks the tables at its start. Later it only watches, and starts again after a deletion, because its writer and its
-//! verification still count on the former topic.
+//! A capture marks the tables at its start. Later it only watches, and starts again when a deleted topic exists again, because its
+//! writer and its verification still count on the former one. It does not create a topic that it has no event for, which would
+//! prevent the restore of that topic.
 
 use std::time::Duration;
 
@@ -13,7 +14,9 @@ use tokio::time::Instant;
 use super::progress_log::ProgressLog;
 use super::timer::Timer;
 use crate::continuity::{Cause, Finding, TableGap};
-use crate::deleted_topics::{ChangedTopic, find_changed, tables_of, written_topics};
+use crate::deleted_topics::{
+    ChangedTopic, find_changed, missing_warning, tables_of, written_topics,
+};
 use crate::error::CaptureError;
 use crate::progress::{Event, Progress, TopicEvent};
 
@@ -24,6 +27,8 @@ pub(super) struct TopicWatch {
     timer: Timer,
     /// It runs beside the capture, which must not wait for the metadata of the cluster.
     check: Tasks<Result<Vec<ChangedTopic>, ClientError>>,
+    /// The topics that did not exist at the latest check.
+    missing: Vec<String>,
 }
 
 impl TopicWatch {
@@ -46,10 +51,11 @@ impl TopicWatch {
             client,
             timer: Timer::at(Instant::now() + INTERVAL),
             check: Tasks::new(),
+            missing: Vec::new(),
         })
     }
 
-    /// Fails if a topic was deleted.
+    /// Fails if a topic was replaced.
     pub(super) fn on_tick(
         &mut self,
         now: Instant,
@@ -57,9 +63,13 @@ impl TopicWatch {
     ) -> Result<(), CaptureError> {
         match self.check.try_join_next() {
             Some(Ok(changed)) => {
-                if let Some(topic) = changed.iter().find(|topic| topic.was_deleted) {
-                    let reason = format!("topic {} was deleted", topic.name);
-                    return Err(CaptureError::Transient(reason));
+                self.missing.clear();
+                for topic in changed.into_iter().filter(|topic| topic.was_deleted) {
+                    if topic.id.is_some() {
+                        let reason = format!("topic {} was deleted and created again", topic.name);
+                        return Err(CaptureError::Transient(reason));
+                    }
+                    self.missing.push(topic.name);
                 }
             }
             Some(Err(error)) => {
@@ -74,6 +84,23 @@ impl TopicWatch {
                 .spawn(async move { find_changed(&client, &topics).await });
         }
         Ok(())
+    }
+
+    /// Names the missing topics of captured tables. Other topics may no longer be needed.
+    pub(super) fn warning(
+        &self,
+        connector: &str,
+        settings: &ConnectorSettings,
+        progress: &Progress,
+    ) -> Option<String> {
+        let is_captured = |table: &String| {
+            let mark = progress.continuity.tables.get(table);
+            mark.is_some_and(|mark| !mark.is_away)
+        };
+        let missing = self.missing.iter().map(String::as_str);
+        let missing =
+            missing.filter(|topic| tables_of(topic, settings, progress).iter().any(is_captured));
+        missing_warning(connector, &Vec::from_iter(missing))
     }
 }
 

@@ -190,6 +190,7 @@ impl Capture {
     fn publish_status(&mut self) {
         let progress_bytes = self.progress.measure();
         let progress = self.progress.current();
+        let name = self.connector.name.as_str();
         let observed = Observed {
             oldest_micros: self.writer.oldest_step_micros(),
             copies: self.copier.copies(progress),
@@ -209,7 +210,10 @@ impl Capture {
             early_table: self.copier.early_table(progress),
             values: self.router.warning(),
             losses: self.router.losses().clone(),
-            topics_warning: deleted_topics::warning(self.connector.name.as_str(), progress),
+            topic_warnings: [
+                self.topic_watch.warning(name, &self.settings, progress),
+                deleted_topics::warning(name, progress),
+            ],
             shown_keys: self.columns.warning(),
             controls: self.controls.warning(&self.settings, progress),
             unknown_table: self.requests.unknown_table(),
