@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_json::{Coverage, Shape, Step};
+use flotilla_types::SchemaType;
 
 use crate::json_shape::shape_at;
 use crate::schema::Parsed;
@@ -26,7 +27,7 @@ impl Schema {
                 let (indexes, message) = framed.protobuf_parts().ok()?;
                 (schema.message_name(indexes, message).ok()?, false)
             }
-            Parsed::Json(_) => return None,
+            Parsed::Json(_) | Parsed::StoredOnly(_) => return None,
         };
         let name = name.to_owned();
         Some(MessageType { name, is_wrapped })
@@ -37,7 +38,7 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(schema) => schema.shapes(&[]).into_keys().collect(),
             Parsed::Protobuf(schema) => schema.message_names(),
-            Parsed::Json(_) => Vec::new(),
+            Parsed::Json(_) | Parsed::StoredOnly(_) => Vec::new(),
         }
     }
 
@@ -46,10 +47,12 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(schema) => schema.shapes(path),
             Parsed::Protobuf(schema) => schema.shapes(path),
-            Parsed::Json(_) => {
+            Parsed::Json(_) | Parsed::StoredOnly(_) => {
                 let shape = match serde_json::from_str(&self.canonical_text()) {
-                    Ok(document) => shape_at(&document, path),
-                    Err(_) => Shape {
+                    Ok(document) if self.schema_type() == SchemaType::Json => {
+                        shape_at(&document, path)
+                    }
+                    Ok(_) | Err(_) => Shape {
                         coverage: Coverage::Unknown,
                         ..Shape::default()
                     },

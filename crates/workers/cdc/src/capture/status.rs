@@ -5,6 +5,7 @@ use flotilla_client::admin::{ChangeCounts, ConnectorPhase, TableCopy};
 use flotilla_postgres::Lsn;
 
 use crate::error::CaptureError;
+use crate::events::Losses;
 use crate::report::Report;
 use crate::setup;
 
@@ -41,6 +42,9 @@ pub(super) struct Observed<'a> {
     pub(super) early_table: Option<&'a str>,
     /// What events lack. Empty if they lack nothing.
     pub(super) values: String,
+    pub(super) losses: Losses,
+    /// About deleted topics whose tables are not marked.
+    pub(super) topic_warnings: [Option<String>; 2],
     /// Hidden columns that keys show.
     pub(super) shown_keys: Option<String>,
     /// About signals, replica identities and topics. Empty if there is nothing to say.
@@ -86,6 +90,7 @@ impl Status {
         self.report.count(std::mem::take(&mut self.counts));
         self.report.note_lag(observed.oldest_micros);
         self.report.note_copies(observed.copies);
+        self.report.note_losses(observed.losses);
         self.report.note_progress_bytes(observed.progress_bytes);
         let (phase, detail) = match observed.failure {
             Some(failure) => (ConnectorPhase::Failing, failure),
@@ -121,7 +126,12 @@ impl Status {
             left_out,
             unknown,
         ];
-        let warnings = warnings.into_iter().flatten();
+        let warnings = observed
+            .topic_warnings
+            .clone()
+            .into_iter()
+            .chain(warnings)
+            .flatten();
         let warnings = warnings.chain([observed.values.clone(), observed.controls.clone()]);
         let warnings = warnings.chain(observed.shown_keys.clone());
         let warnings = warnings.chain([observed.server_warning.clone()]);

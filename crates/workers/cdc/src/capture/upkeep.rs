@@ -17,7 +17,7 @@ use super::{Capture, DRAIN_TIMEOUT};
 use crate::access::OwnedConnector;
 use crate::copy::emit_message;
 use crate::error::CaptureError;
-use crate::setup;
+use crate::{deleted_topics, setup};
 
 /// Interval between checks of the slot.
 const SLOT_INTERVAL: Duration = Duration::from_secs(5);
@@ -48,6 +48,7 @@ impl Capture {
         self.stream.send_status().await?;
         Box::pin(self.columns.on_tick(&self.session, &mut self.progress)).await?;
         let now = Instant::now();
+        self.topic_watch.on_tick(now, self.progress.current())?;
         if self.timers.slot.fire(now, SLOT_INTERVAL) {
             self.check_slot().await?;
         }
@@ -189,6 +190,7 @@ impl Capture {
     fn publish_status(&mut self) {
         let progress_bytes = self.progress.measure();
         let progress = self.progress.current();
+        let name = self.connector.name.as_str();
         let observed = Observed {
             oldest_micros: self.writer.oldest_step_micros(),
             copies: self.copier.copies(progress),
@@ -207,6 +209,11 @@ impl Capture {
             archive_warning: self.archive_gate.as_ref().and_then(ArchiveGate::warning),
             early_table: self.copier.early_table(progress),
             values: self.router.warning(),
+            losses: self.router.losses().clone(),
+            topic_warnings: [
+                self.topic_watch.warning(name, &self.settings, progress),
+                deleted_topics::warning(name, progress),
+            ],
             shown_keys: self.columns.warning(),
             controls: self.controls.warning(&self.settings, progress),
             unknown_table: self.requests.unknown_table(),

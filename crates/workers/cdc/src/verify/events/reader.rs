@@ -6,6 +6,7 @@ use flotilla_postgres::Lsn;
 use super::fields::Fields;
 use super::json::{before, is_object, member, members, payload};
 use crate::event::Event;
+use crate::events::{NULL_HEADER, UNCHANGED_HEADER};
 
 /// The fields of `source` that are the same in all events of a table, and differ between tables and between connectors.
 const SOURCE_NAMES: [&[u8]; 5] = [b"connector", b"name", b"db", b"schema", b"table"];
@@ -20,6 +21,8 @@ pub(crate) struct EventReader {
     pub(super) has_envelope: bool,
     /// A change of the key is one update, and only its `before` says that the old key is gone.
     pub(super) has_moves: bool,
+    /// The connector replaces NULL with defaults. Otherwise, an earlier event that has done so is a difference.
+    pub(super) accepts_defaults: bool,
     /// A field and its value that only the rows of deletes have.
     pub(super) delete_marker: Option<(Vec<u8>, Vec<u8>)>,
     /// The schema before the payload of most values. It is skipped without being parsed.
@@ -77,6 +80,7 @@ impl EventReader {
             fields: Fields::default(),
             has_envelope,
             has_moves: false,
+            accepts_defaults: false,
             delete_marker: None,
             frame: before(value, content).to_vec(),
             source: SOURCE_NAMES.map(|name| Some(member(source?, name)?.to_vec())),
@@ -126,7 +130,21 @@ impl EventReader {
         if is_of_other_connector || is_of_other_table {
             return Meaning::Unrelated.into();
         }
-        self.read_value(key, record.value.as_deref(), checksums)
+        let reading = self.read_value(key, record.value.as_deref(), checksums);
+        if matches!(reading.meaning, Meaning::Row { .. }) {
+            for header in &record.headers {
+                match (header.key.as_str(), &header.value) {
+                    (UNCHANGED_HEADER, Some(column)) => {
+                        self.fields.mark_not_sent(column, checksums)
+                    }
+                    (NULL_HEADER, Some(column)) if self.accepts_defaults => {
+                        self.fields.mark_null(column, checksums)
+                    }
+                    _ => {}
+                }
+            }
+        }
+        reading
     }
 
     pub(super) fn read_value(
