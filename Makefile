@@ -424,9 +424,9 @@ test-registry: dev ## Use the schema registry with its clients and serializers f
 	@tests/registry/run $(BINARY)
 
 .PHONY: test-serializers
-test-serializers: dev ## Use Confluent's Java serializers with generated classes, references and each naming strategy (CONFLUENT_SOURCE= a clone of their repository)
+test-serializers: dev ## Use Confluent's Java serializers with generated classes, references and each naming strategy (CONFLUENT_JARS= a directory with their jars)
 	@.ci/languages
-	@tests/registry/serializers/run $(BINARY) $(CONFLUENT_SOURCE)
+	@tests/registry/serializers/run $(BINARY) $(CONFLUENT_JARS)
 
 .PHONY: test-avro-capture
 test-avro-capture: dev ## Capture a table as Avro through an ALTER TABLE and a killed node, for Confluent's deserializer and a filtered subscription
