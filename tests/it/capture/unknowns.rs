@@ -47,9 +47,9 @@ async fn replaced_values_are_marked() {
     let (cluster, postgres) = tokio::join!(start_cluster(1), Postgres::start());
     let (client, session) = (cluster.client().await, postgres.session().await);
     let schema = "
-        CREATE TABLE pages (id int PRIMARY KEY, views int, embedding real[], plan text, seen timestamptz DEFAULT now());
+        CREATE TABLE pages (id int PRIMARY KEY, views int, embedding real[], plan text, seen timestamptz DEFAULT now(), \"x,y\" int DEFAULT 1);
         ALTER TABLE pages ALTER embedding SET STORAGE EXTERNAL;
-        INSERT INTO pages VALUES (1, 0, array_fill(0.5, ARRAY[900]), NULL, NULL)";
+        INSERT INTO pages VALUES (1, 0, array_fill(0.5, ARRAY[900]), NULL, NULL, NULL)";
     session.execute(schema).await.unwrap();
     let properties = [
         ("event.format", "debezium"),
@@ -71,7 +71,7 @@ async fn replaced_values_are_marked() {
     assert_contains(&notes(&client).await, &["in embedding", "NULL in seen"]);
     let update = read(&client, &name("pages")).await.pop().unwrap();
     assert_eq!(header(&update, "__flotilla.unchanged"), "embedding");
-    assert_eq!(header(&update, "__flotilla.null"), "seen");
+    assert_eq!(header(&update, "__flotilla.null"), "seen,x%2Cy");
 
     phase("defaults that are set or changed make no difference, and a repair keeps NULL");
     let defaults =

@@ -1,6 +1,8 @@
 //! Finds the topics that were deleted since a connector has written to them, even if they exist again.
 
-use flotilla_cdc_config::{ConnectorSettings, CopyMode};
+use std::collections::BTreeSet;
+
+use flotilla_cdc_config::{ConnectorSettings, CopyMode, Operation};
 use flotilla_client::{Client, ClientError, ErrorCode, TopicName};
 
 use crate::continuity::list;
@@ -9,7 +11,7 @@ use crate::progress::Progress;
 /// The limit of one call.
 const TOPICS_AT_A_TIME: usize = 1_000;
 
-/// A topic that the connector has written to.
+/// A topic that the connector has written to, or has taken as that of a table.
 pub(crate) struct WrittenTopic {
     pub(crate) name: String,
     /// `None` if an earlier release has written to it.
@@ -26,7 +28,8 @@ pub(crate) struct ChangedTopic {
 }
 
 pub(crate) fn written_topics(progress: &Progress) -> Vec<WrittenTopic> {
-    let topics = progress.partitions.keys().map(|name| WrittenTopic {
+    let names = BTreeSet::from_iter(progress.partitions.keys().chain(progress.topics.ids.keys()));
+    let topics = names.into_iter().map(|name| WrittenTopic {
         name: name.clone(),
         saved_id: progress.topics.ids.get(name).copied(),
     });
@@ -70,7 +73,8 @@ pub(crate) fn tables_of(
     settings: &ConnectorSettings,
     progress: &Progress,
 ) -> Vec<String> {
-    if settings.copy == CopyMode::InitialOnly {
+    // Without inserts, a comparison takes each missing row for a skipped one.
+    if settings.copy == CopyMode::InitialOnly || settings.skipped.contains(&Operation::Insert) {
         return Vec::new();
     }
     let tables = progress.tables().filter(|name| {

@@ -134,7 +134,7 @@ async fn check_periodically(
     }
 }
 
-/// Returns a warning if the database keeps too much of its log.
+/// Returns a warning if the slot is lost, or if the database keeps too much of its log.
 async fn check(
     connector: &OwnedConnector,
     context: &Context,
@@ -149,18 +149,20 @@ async fn check(
     watch_expiry(&connector.work.name, &source.tls, report).await;
     let session = Session::connect(&source).await?;
     if !setup::is_here(&session, &own).await? {
-        return Ok(None);
+        return Ok(Some(
+            "it reaches another database than that of its slot".to_owned(),
+        ));
     }
     let end = session.log_end().await?;
     let found = setup::find_slot(&session, resolve::own_name(&settings, &own)).await?;
+    let advice = format!(
+        "`flotilla connector resnapshot {}` copies all tables again",
+        connector.work.name
+    );
     let Some(slot) = found else {
-        return Ok(None);
+        return Ok(Some(format!("its replication slot is missing: {advice}")));
     };
     if let Some(lost) = slot.invalidation(resolve::own_name(&settings, &own)) {
-        let advice = format!(
-            "`flotilla connector resnapshot {}` copies all tables again",
-            connector.work.name
-        );
         return Ok(Some(format!("{lost}: {advice}")));
     }
     report.note_log(slot.confirmed, end, slot.kept_from);

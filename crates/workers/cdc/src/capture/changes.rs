@@ -160,7 +160,11 @@ impl Capture {
 
     async fn on_begin(&mut self, begin: Begin) -> Result<(), CaptureError> {
         self.log_proof.on_begin(begin, &mut self.progress)?;
-        let step = self.writer.begin_step(begin.committed_at_micros);
+        // A clock of the database that is ahead must not hide the lag.
+        let now_micros = (self.clock)().as_millis().saturating_mul(1_000);
+        let step = self
+            .writer
+            .begin_step(begin.committed_at_micros.min(now_micros));
         let origin = self.stream.begin(begin, step);
         let counts = self.status.counts();
         match self

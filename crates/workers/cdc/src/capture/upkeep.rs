@@ -74,7 +74,7 @@ impl Capture {
             .on_tick(now, &self.session, progress, confirmed)
             .await?;
         self.router.check_tables(&self.session, progress).await?;
-        let (settings, progress) = (&self.settings, self.progress.current());
+        let (settings, progress) = (&self.settings, &mut self.progress);
         Box::pin(self.controls.on_tick(&self.session, settings, progress)).await?;
         self.handle_requests().await?;
         self.publish_status();

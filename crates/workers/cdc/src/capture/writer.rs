@@ -250,7 +250,7 @@ impl Writer {
         let count = opened.partitions.len() as u32;
         let known = progress.current().partitions.get(name).copied();
         // A saved id stays, so that the deletion of its topic is found.
-        if known.is_none() {
+        if known.is_none() && !progress.current().topics.ids.contains_key(name) {
             progress.apply(progress::Event::Topics(TopicEvent::Found {
                 name: name.to_owned(),
                 id: Some(opened.id.get()),

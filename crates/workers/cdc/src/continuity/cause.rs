@@ -152,7 +152,7 @@ impl Cause {
                 "it is new, and its columns may have changed since its first rows"),
             Self::RowMoved           => (Lacks::Rows,           Scope::All,          Stop::Never,          Begin::Compare,         Wait::No,
                 "a row with a large value has got another key while the table was copied"),
-            Self::TopicDeleted       => (Lacks::Rows,           Scope::All,          Stop::Never,          Begin::Compare,         Wait::No,
+            Self::TopicDeleted       => (Lacks::RowsAndDeletes, Scope::All,          Stop::Never,          Begin::Compare,         Wait::No,
                 "its topic was deleted"),
         };
         Facts { lacks, scope, stop, begin, wait, text }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flotilla_cdc_config::{ConnectorSettings, Operation};
+use flotilla_cdc_config::{ConnectorSettings, CopyMode, Operation};
 use flotilla_postgres::pgoutput::RelationId;
 use flotilla_postgres::{
     ColumnDefinition, PostgresError, Session, TransactionId, quote_identifier, quote_literal,
@@ -121,7 +121,7 @@ impl Storage {
 }
 
 impl Layout {
-    /// `None` if the table no longer exists. It waits for a lock on a table that has a row filter.
+    /// `None` if the table or its publication no longer exists. It waits for a lock on a table that has a row filter.
     pub(crate) async fn read(
         session: &Session,
         settings: &ConnectorSettings,
@@ -131,6 +131,10 @@ impl Layout {
             return Ok(None);
         };
         let found = Publication::find_for(session, &settings.publication, located.id).await?;
+        // Without its publication, it is unknown which rows and columns of the table are withheld.
+        if found.is_none() && settings.copy != CopyMode::InitialOnly {
+            return Ok(None);
+        }
         let publication = found.unwrap_or_default();
         let entry = publication.entry(located.id, located.schema_id);
         let filter = match entry {

@@ -7,9 +7,9 @@ use crate::event::Event;
 
 /// Names a column whose value the event does not have completely.
 const ALTERED_HEADER: &str = "__flotilla.altered";
-/// Names a column whose large value has not changed, and which PostgreSQL has therefore not sent.
+/// Lists the columns whose large values have not changed, and which PostgreSQL has therefore not sent.
 pub(crate) const UNCHANGED_HEADER: &str = "__flotilla.unchanged";
-/// Names a column that is NULL, and for which the event has its default.
+/// Lists the columns that are NULL, and for which the event has their defaults.
 pub(crate) const NULL_HEADER: &str = "__flotilla.null";
 /// The columns with the same loss are listed up to this number.
 const LISTED_MAX: usize = 5;
@@ -59,13 +59,14 @@ impl Losses {
     /// Notes the loss of a value, and names its column in a header of the event.
     pub(super) fn mark(&mut self, event: &mut Event, table: &Table, place: usize, loss: Loss) {
         self.note(table, place, loss);
-        let header = match loss {
-            Loss::Unchanged | Loss::UnchangedAsNull => UNCHANGED_HEADER,
-            Loss::NullAsDefault => NULL_HEADER,
-            _ => ALTERED_HEADER,
-        };
-        let column = table.columns[place].name.clone();
-        event.headers.push((header.to_owned(), Some(column.into())));
+        let column = &table.columns[place].name;
+        match loss {
+            Loss::Unchanged | Loss::UnchangedAsNull => add_to_list(event, UNCHANGED_HEADER, column),
+            Loss::NullAsDefault => add_to_list(event, NULL_HEADER, column),
+            _ => event
+                .headers
+                .push((ALTERED_HEADER.to_owned(), Some(column.clone().into()))),
+        }
     }
 
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
@@ -85,6 +86,20 @@ impl Losses {
         of_rows
             .into_iter()
             .filter_map(|loss| loss.warning(&listed(self.0.get(&loss)?)))
+    }
+}
+
+/// The name of a column in a header that has several, separated by commas.
+pub(crate) fn list_entry(column: &str) -> String {
+    column.replace('%', "%25").replace(',', "%2C")
+}
+
+/// A row can have more such columns than a record or a web server takes headers.
+fn add_to_list(event: &mut Event, header: &str, column: &str) {
+    let entry = list_entry(column);
+    match event.headers.iter_mut().find(|(name, _)| name == header) {
+        Some((_, Some(list))) => *list = [list, &b","[..], entry.as_bytes()].concat().into(),
+        _ => event.headers.push((header.to_owned(), Some(entry.into()))),
     }
 }
 

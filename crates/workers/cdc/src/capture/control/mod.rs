@@ -40,7 +40,7 @@ impl Controls {
         &mut self,
         session: &Session,
         settings: &ConnectorSettings,
-        progress: &Progress,
+        progress: &mut ProgressLog,
     ) -> Result<(), PostgresError> {
         self.identities.set(session, settings).await?;
         self.topics.create(session, settings, progress).await

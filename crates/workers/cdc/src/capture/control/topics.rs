@@ -10,9 +10,10 @@ use flotilla_postgres::{PostgresError, Session};
 use tokio::time::{Instant, timeout};
 
 use crate::access::TopicAccess;
+use crate::capture::progress_log::ProgressLog;
 use crate::change::Table;
 use crate::pipeline::topic_of;
-use crate::progress::Progress;
+use crate::progress::{Event, TopicEvent};
 use crate::sink::open_topic;
 
 /// How long the capture waits for topics at its start, and at each later call.
@@ -32,6 +33,11 @@ pub(in crate::capture) struct EarlyTopics {
     warning: Option<String>,
 }
 
+struct OpenedTopic {
+    name: String,
+    id: u64,
+}
+
 impl EarlyTopics {
     pub(in crate::capture) fn new(access: TopicAccess) -> Self {
         Self {
@@ -49,7 +55,7 @@ impl EarlyTopics {
         &mut self,
         session: &Session,
         settings: &ConnectorSettings,
-        progress: &Progress,
+        progress: &mut ProgressLog,
     ) -> Result<(), PostgresError> {
         if !settings.lifecycle.creates_topics {
             return Ok(());
@@ -59,7 +65,8 @@ impl EarlyTopics {
             self.failed.clear();
             self.warning = None;
         }
-        for (name, mark) in &progress.continuity.tables {
+        let mut opened = Vec::new();
+        for (name, mark) in &progress.current().continuity.tables {
             let is_known = self.done.contains(name) || self.failed.contains(name);
             if is_known || mark.is_away {
                 continue;
@@ -72,12 +79,21 @@ impl EarlyTopics {
             let definition = session.table(RelationId(mark.id)).await?;
             let table = definition.as_ref().map(Table::of_catalog);
             match self.create_for(settings, table).await {
-                Ok(()) => drop(self.done.insert(name.clone())),
+                Ok(topic) => {
+                    opened.extend(topic);
+                    self.done.insert(name.clone());
+                }
                 Err(reason) => {
                     self.warning = Some(format!("{name} has no topic yet: {reason}"));
                     self.failed.insert(name.clone());
                     self.retry_at = Instant::now() + RETRY_DELAY;
                 }
+            }
+        }
+        // A topic that Debezium has filled is watched before its first event. A saved id stays, so that a deletion is found.
+        for OpenedTopic { name, id } in opened {
+            if !progress.current().topics.ids.contains_key(&name) {
+                progress.apply(Event::Topics(TopicEvent::Found { name, id: Some(id) }));
             }
         }
         Ok(())
@@ -91,15 +107,19 @@ impl EarlyTopics {
         &self,
         settings: &ConnectorSettings,
         table: Option<Table>,
-    ) -> Result<(), String> {
+    ) -> Result<Option<OpenedTopic>, String> {
         let table = table.filter(|table| !settings.is_only_for_signals(&table.schema, &table.name));
         let Some((topic, has_keys)) = table.and_then(|table| topic_of(settings, &table)) else {
-            return Ok(());
+            return Ok(None);
         };
         let topic = TopicName::parse(&topic).map_err(|error| error.to_string())?;
         let opening = open_topic(&self.access, settings, &topic, has_keys);
         match timeout(TOPIC_TIMEOUT, opening).await {
-            Ok(opened) => opened.map(drop).map_err(|error| error.to_string()),
+            Ok(Ok(opened)) => Ok(Some(OpenedTopic {
+                name: topic.to_string(),
+                id: opened.id.get(),
+            })),
+            Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err(format!("the creation of {topic} takes too long")),
         }
     }

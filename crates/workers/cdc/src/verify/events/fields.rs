@@ -6,6 +6,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use flotilla_json::unquoted;
 
 use super::json::members;
+use crate::events::list_entry;
 
 /// In place of a checksum: the event does not have the field.
 pub(crate) const ABSENT: u32 = 0;
@@ -31,7 +32,7 @@ const FIELDS_MAX: usize = 2_000;
 pub(crate) struct Fields {
     fields: Vec<Field>,
     places: HashMap<Vec<u8>, usize>,
-    /// The places by the names of the columns, which headers have.
+    /// The places by the names of the columns, as headers list them.
     columns: HashMap<Vec<u8>, usize>,
     /// Differs between verifications, so that two values do not collide twice.
     hasher: RandomState,
@@ -88,7 +89,7 @@ impl Fields {
 
     pub(super) fn set_column(&mut self, column: &str, field: &str) {
         if let Some(place) = self.places.get(&written(field)) {
-            self.columns.insert(column.into(), *place);
+            self.columns.insert(list_entry(column).into(), *place);
         }
     }
 

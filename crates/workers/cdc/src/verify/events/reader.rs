@@ -133,14 +133,15 @@ impl EventReader {
         let reading = self.read_value(key, record.value.as_deref(), checksums);
         if matches!(reading.meaning, Meaning::Row { .. }) {
             for header in &record.headers {
-                match (header.key.as_str(), &header.value) {
-                    (UNCHANGED_HEADER, Some(column)) => {
-                        self.fields.mark_not_sent(column, checksums)
+                let list = header.value.as_deref().unwrap_or_default();
+                for column in list.split(|byte| *byte == b',') {
+                    match header.key.as_str() {
+                        UNCHANGED_HEADER => self.fields.mark_not_sent(column, checksums),
+                        NULL_HEADER if self.accepts_defaults => {
+                            self.fields.mark_null(column, checksums)
+                        }
+                        _ => break,
                     }
-                    (NULL_HEADER, Some(column)) if self.accepts_defaults => {
-                        self.fields.mark_null(column, checksums)
-                    }
-                    _ => {}
                 }
             }
         }
