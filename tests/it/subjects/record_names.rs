@@ -148,6 +148,7 @@ async fn restore_brings_the_schemas_that_the_records_name() {
         ("shop.Id", "id"),
         ("orders-shop.Paid", "cents"),
         ("shop.Unused", "other"),
+        ("events-value", "event"),
     ] {
         old.register(subject, &record(field)).await;
     }
@@ -156,7 +157,7 @@ async fn restore_brings_the_schemas_that_the_records_name() {
         0,
     )
     .await;
-    for topic in ["copies", "plain"] {
+    for topic in ["copies", "plain", "events", "mirror"] {
         old.ends(&format!("topic create {topic}"), 0).await;
     }
     let client = old.cluster.client().await;
@@ -164,6 +165,7 @@ async fn restore_brings_the_schemas_that_the_records_name() {
         ProducerRecord::new(name("orders"), framed(2, 50)).key(framed(1, 7)),
         ProducerRecord::new(name("copies"), framed(1, 7)),
         ProducerRecord::new(name("plain"), "text"),
+        ProducerRecord::new(name("mirror"), framed(4, 7)),
     ] {
         publish(&client, record).await.unwrap();
     }
@@ -191,6 +193,14 @@ async fn restore_brings_the_schemas_that_the_records_name() {
     }
     let again = ProducerRecord::new(name("copy"), framed(2, 1));
     publish(&empty.cluster.client().await, again).await.unwrap();
+
+    phase("a topic gets its subject, although another one has needed its id first");
+    for (topic, code) in [("mirror", 4), ("events", 0)] {
+        empty
+            .ends(&format!("restore {} --topic {topic}", backups[1]), 0)
+            .await;
+        empty.ends("subject show events-value", code).await;
+    }
 
     phase("the id 1 is taken");
     used.register("own", &record("own")).await;

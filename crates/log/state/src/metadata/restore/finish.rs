@@ -115,11 +115,10 @@ fn restore_subjects(
         return Ok(());
     }
     change_subjects(state, |subjects| {
-        subjects.restore_topic(&saved.subjects, &old.name, &topic.name)?;
-        if level >= Topic::SUBJECTS_LEVEL {
-            subjects.restore_further_subjects(&saved.subjects, old, &topic.name)?;
+        if level < Topic::SUBJECTS_LEVEL {
+            return subjects.restore_topic(&saved.subjects, &old.name, &topic.name);
         }
-        Ok(())
+        subjects.restore_all_subjects(&saved.subjects, old, &topic.name)
     })
 }
 

@@ -23,20 +23,44 @@ impl SubjectTable {
         Ok(())
     }
 
-    /// Brings the subjects of the topic that are named after records, and those that its settings list. From format level 4 on.
-    pub(in crate::metadata) fn restore_further_subjects(
+    /// Also brings the subjects of the topic that are named after records, and those that its settings list. From format level 4 on.
+    pub(in crate::metadata) fn restore_all_subjects(
         &mut self,
         saved: &Self,
         old: &Topic,
         name: &TopicName,
     ) -> Result<(), SubjectRejection> {
+        let usual = [SubjectName::of_keys, SubjectName::of_values]
+            .map(|subject_of| (subject_of(&old.name), subject_of(name)));
         let all = saved.subjects().map(|subject| &subject.name);
         let prefixed = all.filter(|subject| subject.as_str().starts_with(old.name.as_str()));
         let own = prefixed.filter(|subject| subject.topic_of_record().as_ref() == Some(&old.name));
-        for subject in own.chain(old.subjects.names()) {
-            self.restore_subject(saved, subject, &subject.after_renaming(&old.name, name))?;
+        let further = own
+            .chain(old.subjects.names())
+            .map(|subject| (subject.clone(), subject.after_renaming(&old.name, name)));
+        for (old_name, new_name) in usual.into_iter().chain(further) {
+            self.revive(saved, &old_name, &new_name);
+            self.restore_subject(saved, &old_name, &new_name)?;
         }
         Ok(())
+    }
+
+    /// A subject without a live version becomes as in the backup. The restore of another topic leaves such subjects behind.
+    fn revive(&mut self, saved: &Self, old_name: &SubjectName, name: &SubjectName) {
+        let (Some(old), Some(own)) = (saved.subject(old_name), self.subject(name)) else {
+            return;
+        };
+        if own.live_versions().next().is_some() {
+            return;
+        }
+        let mut subject = self.draft(name, old.payer.as_ref());
+        subject.settings = subject.settings.or(old.settings.clone());
+        for version in &mut subject.versions {
+            let mut live = old.live_versions();
+            version.is_deleted =
+                !live.any(|saved| saved.number == version.number && saved.id == version.id);
+        }
+        self.store(subject);
     }
 
     /// Brings a schema that restored records name. A subject of no topic comes as a whole, if it can. Otherwise a deleted version
