@@ -158,3 +158,48 @@ async fn delivery_knows_the_type_and_doctor_names_a_version_that_breaks_a_filter
     let doctor = flotilla(&arguments, "").await.stdout;
     assert!(!doctor.contains("billing"), "{doctor}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn topics_file_and_redrive_try_their_filters() {
+    let cluster = start_cluster(1).await;
+    let client = cluster.client().await;
+    let bootstrap = cluster.bootstrap_argument();
+    let endpoint = Endpoint::accepting().await;
+    let paid = r#"{"type":"record","name":"Paid","fields":[{"name":"total","type":"int"}]}"#;
+    register(&client, "shop.Paid", "AVRO", paid).await;
+    let file = format!(
+        r#"
+topics:
+  - {{name: orders, schema: {{type: object, properties: {{price: {{type: string}}}}}}}}
+  - {{name: payments, value_subjects: shop.Paid}}
+subscriptions:
+  - {{name: large, topic: orders, endpoint: '{0}', filter: message.price > 1, on_filter_error: dead-letter}}
+  - {{name: paid, topic: payments, endpoint: '{0}', filter: message.totl > 1}}
+"#,
+        endpoint.url()
+    );
+    let applied = flotilla(&["apply", "-f", "-", &bootstrap], &file).await;
+    let doctor = flotilla(&["doctor", &bootstrap], "").await.stdout;
+    for mismatch in [
+        "message.price is text",
+        "no schema of the topic has message.totl",
+    ] {
+        assert!(applied.stderr.contains(mismatch), "{}", applied.stderr);
+        assert!(doctor.contains(mismatch), "{doctor}");
+    }
+
+    phase("a dry run says that its filter fails, instead of only counting nothing");
+    publish_values(&client, &[br#"{"price":"5"}"#]).await;
+    selection(&client, "large", has_totals([0, 0, 0, 1])).await;
+    let filter = "--filter=message.absent == 1";
+    let arguments = [
+        "subscription",
+        "redrive",
+        "large",
+        "--dry-run",
+        filter,
+        &bootstrap,
+    ];
+    let notes = flotilla(&arguments, "").await.stderr;
+    assert!(notes.contains("the filter fails for 1 of 1"), "{notes}");
+}

@@ -61,7 +61,6 @@ fn follow(types: &Types, value: Value, step: &Step, shape: &mut Shape) -> Vec<Va
         (Value::Plain(id), _) => id,
     };
     match (&types[id].kind, step) {
-        (Kind::Record(record), _) if record.is_variable_scale_decimal(types) => Vec::new(),
         (Kind::Record(record), Step::Field(name)) => match record.positions.get(name) {
             Some(&position) => values_of(types, record.fields[position].type_id),
             None => Vec::new(),

@@ -5,7 +5,7 @@
 
 use cel::common::ast::{ComprehensionExpr, EntryExpr, Expr, IdedExpr};
 
-use crate::facts::NAMES;
+use crate::facts::{MESSAGE_TYPE, NAMES};
 use crate::limits::FILTER_DEPTH_MAX;
 
 /// Operators and functions that expressions can use. The names of operators are those of the library.
@@ -37,6 +37,9 @@ const FUNCTIONS: [&str; 25] = [
     "startsWith",
 ];
 
+/// Nodes that support only format level 3 refuse these.
+pub(crate) const LEVEL_4_NAMES: [&str; 3] = ["double", "int", MESSAGE_TYPE];
+
 /// What is wrong with a part of the expression. The number identifies the part.
 pub(crate) type Finding = (u64, String);
 
@@ -49,7 +52,7 @@ enum Scope<'a> {
     Element(&'a str),
 }
 
-/// Returns the properties of the message that the expression uses.
+/// Returns the properties of the message, and the functions, that the expression uses.
 pub(crate) fn check(expression: &IdedExpr) -> Result<Vec<&'static str>, Finding> {
     let mut used = Vec::new();
     visit(expression, Scope::Message, 0, &mut used)?;
@@ -77,7 +80,7 @@ fn visit(
         }
         Expr::Call(call) => {
             let name = call.func_name.as_str();
-            if !FUNCTIONS.contains(&name) {
+            let Some(function) = FUNCTIONS.into_iter().find(|known| *known == name) else {
                 let known = FUNCTIONS
                     .iter()
                     .filter(|name| name.is_ascii() && is_word(name));
@@ -85,9 +88,11 @@ fn visit(
                 return refuse(format!(
                     "there is no function {name}: use one of {known}, has, all, exists, exists_one"
                 ));
-            }
+            };
             call.target.iter().try_for_each(|target| inside(target))?;
-            call.args.iter().try_for_each(inside)
+            call.args.iter().try_for_each(inside)?;
+            used.push(function);
+            Ok(())
         }
         Expr::Select(select) => inside(&select.operand),
         Expr::List(list) => list.elements.iter().try_for_each(inside),

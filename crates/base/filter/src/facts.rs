@@ -9,6 +9,7 @@ use flotilla_batch::Header;
 use flotilla_types::Timestamp;
 use serde_json::Value as Json;
 
+use crate::decimal_objects::replace_by_numbers;
 use crate::fields::FieldUse;
 
 pub(crate) const HEADERS: &str = "headers";
@@ -86,7 +87,7 @@ impl Facts<'_> {
     fn value_of(&self, name: &str, uses: &[FieldUse]) -> Value {
         match name {
             HEADERS => self.header_map(),
-            KEY if self.key_format == KeyFormat::Json => from_json(json_or_null(self.key)),
+            KEY if self.key_format == KeyFormat::Json => from_json(self.json_key(uses)),
             KEY => text_or_null(self.key),
             MESSAGE => from_json(self.message(uses)),
             MESSAGE_TYPE => self
@@ -109,8 +110,18 @@ impl Facts<'_> {
             && !uses.iter().any(|used| used.can_read_wrapper(name))
             && let Some(branch) = json.get_mut(name)
         {
-            return branch.take();
+            json = branch.take();
         }
+        replace_by_numbers(
+            &mut json,
+            uses.iter().filter(|used| used.field.is_in_message()),
+        );
+        json
+    }
+
+    fn json_key(&self, uses: &[FieldUse]) -> Json {
+        let mut json = json_or_null(self.key);
+        replace_by_numbers(&mut json, uses.iter().filter(|used| used.field.is_in_key()));
         json
     }
 

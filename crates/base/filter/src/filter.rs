@@ -8,10 +8,10 @@ use cel::{Context, Env};
 use flotilla_types::limits::FILTER_BYTES_MAX;
 
 use crate::budget::Budget;
-use crate::check::{check, too_deep};
+use crate::check::{LEVEL_4_NAMES, check, too_deep};
 use crate::comparison::expectations;
 use crate::estimate::check_cost;
-use crate::facts::{KEY, MESSAGE, MESSAGE_TYPE};
+use crate::facts::{KEY, MESSAGE, MESSAGE_TYPE, NAMES};
 use crate::fields::field_uses;
 use crate::limits::{FILTER_DEPTH_MAX, FILTER_STEPS_BASE, FILTER_STEPS_MAX, FILTER_STEPS_PER_BYTE};
 use crate::metering::{Comparing, EvaluationError, MeteredExpression};
@@ -39,6 +39,7 @@ pub struct Filter {
     /// The properties of a message that the expression uses.
     names: Vec<&'static str>,
     uses: Vec<FieldUse>,
+    level_4_name: Option<&'static str>,
 }
 
 /// The result of an expression for a message.
@@ -70,12 +71,15 @@ impl Filter {
         })?;
         names.sort_unstable();
         names.dedup();
+        let level_4_name = LEVEL_4_NAMES.into_iter().find(|name| names.contains(name));
+        names.retain(|name| NAMES.contains(name));
         let uses = field_uses(&expression);
         Ok(Self {
             text: text.to_owned(),
             expression: MeteredExpression::new(expression, expectations(&uses)),
             names,
             uses,
+            level_4_name,
         })
     }
 
@@ -92,6 +96,11 @@ impl Filter {
     /// Whether the expression uses `message` or `message_type`.
     pub fn reads_message(&self) -> bool {
         self.names.iter().any(|name| is_of_value(name))
+    }
+
+    /// A function or property of the expression that needs format level 4.
+    pub const fn level_4_name(&self) -> Option<&'static str> {
+        self.level_4_name
     }
 
     pub fn field_uses(&self) -> &[FieldUse] {
@@ -115,9 +124,27 @@ impl Filter {
         facts: &Facts<'_>,
         is_abandoned: fn() -> bool,
     ) -> Option<bool> {
+        self.evaluate_without(is_of_value, facts, is_abandoned)
+    }
+
+    /// The result, if the other properties decide it whatever the key is.
+    pub fn evaluate_without_key(
+        &self,
+        facts: &Facts<'_>,
+        is_abandoned: fn() -> bool,
+    ) -> Option<bool> {
+        self.evaluate_without(|name| name == KEY, facts, is_abandoned)
+    }
+
+    fn evaluate_without(
+        &self,
+        is_unknown: fn(&str) -> bool,
+        facts: &Facts<'_>,
+        is_abandoned: fn() -> bool,
+    ) -> Option<bool> {
         // An undefined name is an error, which `&&` and `||` ignore only if their other operand decides.
         let mut names = self.names.clone();
-        names.retain(|name| !is_of_value(name));
+        names.retain(|name| !is_unknown(name));
         match self.evaluate_within(facts, &names, || budget_for(facts, is_abandoned)) {
             Ok(Evaluation::True) => Some(true),
             Ok(Evaluation::False) => Some(false),
@@ -295,6 +322,17 @@ mod tests {
                 filter.evaluate_without_message(facts, || false)
             });
             assert_eq!(result, expected, "{expression}");
+        }
+    }
+
+    #[test]
+    fn names_that_earlier_nodes_refuse_are_found() {
+        for (expression, expected) in [
+            ("size(message.int) > 1", None),
+            ("message.items.exists(item, int(item) > 1)", Some("int")),
+            ("message_type == 'A'", Some("message_type")),
+        ] {
+            assert_eq!(Filter::parse(expression).unwrap().level_4_name(), expected);
         }
     }
 

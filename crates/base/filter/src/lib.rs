@@ -8,6 +8,7 @@
 mod budget;
 mod check;
 mod comparison;
+mod decimal_objects;
 mod error;
 mod estimate;
 mod facts;

@@ -15,7 +15,7 @@ impl Decimals {
         let mut copied = 0;
         for decimal in &self.0 {
             replaced.push_str(&json[copied..decimal.span.start]);
-            replaced.push_str(&decimal.number);
+            replaced.push_str(&decimal.replacement);
             copied = decimal.span.end;
         }
         replaced.push_str(&json[copied..]);

@@ -2,11 +2,12 @@
 
 use std::ops::Range;
 
-/// A value in a JSON text that stands for a decimal.
+/// For filters, an object that stands for a decimal has its number in this field. No Avro field can have this name.
+pub const DECIMAL_FIELD: &str = "@number";
+
+/// How the JSON for a filter differs at a decimal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecimalSpan {
-    /// The whole value, with its quotes or braces.
     pub span: Range<usize>,
-    /// The decimal as a JSON number.
-    pub number: String,
+    pub replacement: String,
 }

@@ -14,7 +14,7 @@ mod tokens;
 mod tree;
 
 pub use comments::{with_cause, without_comments};
-pub use decimal_span::DecimalSpan;
+pub use decimal_span::{DECIMAL_FIELD, DecimalSpan};
 pub use duplicates::{DuplicateKey, StrictError, find_duplicate, parse_strict};
 pub use escapes::unescaped;
 pub use layout::{compact, lay_out, without_spaces};

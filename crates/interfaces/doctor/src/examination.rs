@@ -7,7 +7,7 @@ use flotilla_client::internal::SCHEDULED_TOPIC;
 use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 
 use crate::decoding::{self, UndecodedKeys};
-use crate::filters::{self, Mismatches};
+use crate::filters::{self, SchemaChecks};
 use crate::findings::{Finding, Findings, Severity};
 use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
@@ -27,7 +27,7 @@ pub struct Examination {
     keys: Option<Result<Vec<String>, ClientError>>,
     transactions: Result<Vec<TransactionSummary>, ClientError>,
     undecoded_keys: Result<UndecodedKeys, ClientError>,
-    mismatches: Result<Mismatches, ClientError>,
+    mismatches: Result<SchemaChecks, ClientError>,
     second_queues: Result<SecondQueues, ClientError>,
     deleted_subjects: Result<Vec<DeletedSubject>, ClientError>,
     /// `None` if the caller may not describe the cluster.

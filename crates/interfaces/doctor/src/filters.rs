@@ -9,7 +9,7 @@ use flotilla_client::internal::subjects::{ListSubjectsRequest, call};
 use flotilla_client::{
     Admin, ApiError, Client, ClientError, ErrorCode, FilterErrorPolicy, Timestamp, WorkName,
 };
-use flotilla_selection::{Mismatch, SchemaChecker, parse_filter};
+use flotilla_selection::{Mismatch, SchemaCheck, SchemaChecker, parse_filter};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::timeout;
 
@@ -22,31 +22,51 @@ const FAILURE_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 const CONCURRENT_MAX: usize = 8;
 
-pub(crate) type Mismatches = BTreeMap<WorkName, Vec<Mismatch>>;
+pub(crate) type SchemaChecks = BTreeMap<WorkName, SchemaCheck>;
 
 /// Makes no call unless a subscription has a filter.
-pub(crate) async fn find(admin: &Admin, survey: &ClusterSurvey) -> Result<Mismatches, ClientError> {
+pub(crate) async fn find(
+    admin: &Admin,
+    survey: &ClusterSurvey,
+) -> Result<SchemaChecks, ClientError> {
     let client = client_of(admin);
     let subscriptions = survey.subscriptions.iter().flatten();
     let filtering = subscriptions.filter(|subscription| subscription.config.filter.is_some());
     let filtering: Vec<_> = filtering.collect();
-    if filtering.is_empty() || !has_subjects(&client).await? {
-        return Ok(Mismatches::new());
+    if filtering.is_empty() {
+        return Ok(SchemaChecks::new());
     }
+    let has_subjects = has_subjects(&client).await?;
     let checker = SchemaChecker::new(&client);
     let checks: Vec<_> = filtering
         .into_iter()
-        .map(|subscription| check(&client, &checker, survey, subscription))
+        .map(|subscription| check(&client, &checker, survey, subscription, has_subjects))
         .collect();
     let checks = stream::iter(checks).buffer_unordered(CONCURRENT_MAX);
     match timeout(CHECK_TIMEOUT, checks.try_collect()).await {
-        Ok(mismatches) => mismatches,
+        Ok(checks) => checks,
         Err(_) => Err(ApiError::new(ErrorCode::Timeout, "the time is up").into()),
     }
 }
 
-pub(crate) fn examine_mismatches(findings: &mut Findings, mismatches: &Mismatches) {
-    for (name, mismatches) in mismatches {
+pub(crate) fn examine_mismatches(findings: &mut Findings, checks: &SchemaChecks) {
+    for (
+        name,
+        SchemaCheck {
+            mismatches,
+            omissions,
+            ..
+        },
+    ) in checks
+    {
+        if let Some(omission) = omissions.first() {
+            findings.about("subscription", name, |findings| {
+                let problem = format!(
+                    "the filter of subscription {name} was not compared with all schemas: {omission}"
+                );
+                findings.add(Severity::Note, "subscription-filter-unchecked", problem);
+            });
+        }
         let Some(first) = mismatches.first() else {
             continue;
         };
@@ -145,14 +165,18 @@ async fn check(
     checker: &SchemaChecker,
     survey: &ClusterSurvey,
     subscription: &SubscriptionDescription,
-) -> Result<(WorkName, Vec<Mismatch>), ClientError> {
+    has_subjects: bool,
+) -> Result<(WorkName, SchemaCheck), ClientError> {
     let name = subscription.name.clone();
+    if !has_subjects && !client.has_schema(&subscription.topic).await? {
+        return Ok((name, SchemaCheck::default()));
+    }
     let filter = parse_filter(client, subscription).await;
     let Some((filter, details)) = filter.zip(survey.details_of(&name)) else {
-        return Ok((name, Vec::new()));
+        return Ok((name, SchemaCheck::default()));
     };
     let decoding = details.delivery.decode;
     let used = &details.selection.schema_ids;
     let checked = checker.check(&subscription.topic, &filter, decoding, used);
-    Ok((name, checked.await?.mismatches))
+    Ok((name, checked.await?))
 }

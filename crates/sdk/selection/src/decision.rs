@@ -4,7 +4,7 @@ use bytes::Bytes;
 use flotilla_client::{ConsumerRecord, Decoding, Header};
 use flotilla_codec::{DecodeError, FramingError, MessageType, Part, RecordPart, Schemas};
 use flotilla_compute::is_abandoned;
-use flotilla_filter::{Evaluation, Filter, KeyFormat, OverBudget, ValueType};
+use flotilla_filter::{Evaluation, Facts, Filter, KeyFormat, OverBudget, ValueType};
 use flotilla_json::check_readable;
 
 use crate::key_subject::KeySubject;
@@ -83,10 +83,15 @@ impl Decision {
         };
         let has_undecoded_key = json.key_error.is_some();
         if let Some(filter) = &rules.filter {
-            match (json.evaluate(record, filter), json.key_error.take()) {
+            let key_error = json.key_error.take();
+            let facts = json.facts(record);
+            match (filter.evaluate(&facts, is_abandoned), key_error) {
                 (Ok(Evaluation::True), _) => {}
-                // The filter expects an encoded key, so this one is not plain data.
-                (Ok(Evaluation::Undecided(_)), Some(error)) if filter.reads_key() => {
+                // The filter may have selected the message by its decoded key.
+                (Ok(_), Some(error))
+                    if filter.reads_key()
+                        && filter.evaluate_without_key(&facts, is_abandoned) != Some(false) =>
+                {
                     return Self::of_error(error);
                 }
                 (other, _) => return other.into(),
@@ -145,7 +150,7 @@ impl PartError {
 }
 
 impl Json {
-    fn evaluate(&self, record: &ConsumerRecord, filter: &Filter) -> Result<Evaluation, OverBudget> {
+    fn facts<'a>(&'a self, record: &'a ConsumerRecord) -> Facts<'a> {
         let mut facts = facts(record);
         if let Some(key) = &self.key {
             facts.key = Some(key.for_filter());
@@ -158,7 +163,7 @@ impl Json {
                 is_wrapped: found.is_wrapped,
             });
         }
-        filter.evaluate(&facts, is_abandoned)
+        facts
     }
 
     /// The headers that name schemas are left out, because a deserializer would apply them to the JSON.

@@ -207,6 +207,13 @@ fn key_that_cannot_be_decoded_passes_unless_the_keys_have_a_subject() {
         (&KeySubject::Absent, "true", DENIED, "undecoded key"),
         (&KeySubject::Absent, "key != 'x'", CUT, "undecoded key"),
         (&KeySubject::Absent, "key.n == 5", CUT, "dead letter"),
+        (&KeySubject::Absent, "key == 'x'", CUT, "dead letter"),
+        (
+            &KeySubject::Absent,
+            "key == 'x' && message.n == 6",
+            CUT,
+            "filtered",
+        ),
         (&KeySubject::Absent, "true", UNAVAILABLE, "held"),
         (&unknown, "true", FIVE, "json"),
         (&unknown, "true", CUT, "held"),

@@ -318,7 +318,7 @@ fn mismatch_names_the_version_and_the_field() {
 }
 
 #[test]
-fn decimal_with_its_own_scale_is_a_number() {
+fn decimal_with_its_own_scale_is_a_number_with_fields() {
     let text = r#"{"type":"record","name":"Row","fields":[{"name":"total","type":["null",{"type":"record",
         "name":"io.debezium.data.VariableScaleDecimal","fields":[{"name":"scale","type":"int"},{"name":"value","type":"bytes"}]}]}]}"#;
     let row = registered(SchemaType::Avro, text, 1);
@@ -326,10 +326,13 @@ fn decimal_with_its_own_scale_is_a_number() {
         .schema
         .from_json(row.id, br#"{"total":{"scale":1,"value":"Cck="}}"#)
         .unwrap();
-    let filter = "message.total == 250.5";
-    assert!(matches!(
-        decide(filter, &row, payload),
-        Decision::Selected { .. }
-    ));
-    assert_eq!(mismatches(filter, &[&row]), [""; 0]);
+    for filter in [
+        "message.total == 250.5",
+        "message.total != null && message.total > 250",
+        "message.total.scale == 1 && message.total.value == 'Cck='",
+    ] {
+        let decision = decide(filter, &row, payload.clone());
+        assert!(matches!(decision, Decision::Selected { .. }), "{filter}");
+        assert_eq!(mismatches(filter, &[&row]), [""; 0]);
+    }
 }

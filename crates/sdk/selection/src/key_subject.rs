@@ -8,6 +8,8 @@ use flotilla_types::SubjectName;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
+use crate::topic_subjects;
+
 const CACHE_TIME: Duration = Duration::from_secs(5);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -20,7 +22,7 @@ pub(crate) enum KeySubject {
 
 pub(crate) struct KeySubjectLookup {
     admin: Admin,
-    subject: SubjectName,
+    topic: TopicName,
     cached: Mutex<Option<(Instant, KeySubject)>>,
 }
 
@@ -28,7 +30,7 @@ impl KeySubjectLookup {
     pub(crate) fn new(admin: Admin, topic: &TopicName) -> Self {
         Self {
             admin,
-            subject: SubjectName::of_keys(topic),
+            topic: topic.clone(),
             cached: Mutex::new(None),
         }
     }
@@ -40,7 +42,7 @@ impl KeySubjectLookup {
         {
             return found;
         }
-        let found = match timeout(LOOKUP_TIMEOUT, has_versions(&self.admin, &self.subject)).await {
+        let found = match timeout(LOOKUP_TIMEOUT, self.exists()).await {
             Ok(Ok(true)) => KeySubject::Present,
             Ok(Ok(false)) => KeySubject::Absent,
             Ok(Err(error)) => return KeySubject::Unknown(Box::new(error)),
@@ -51,5 +53,14 @@ impl KeySubjectLookup {
         };
         *self.cached.lock() = Some((Instant::now(), found.clone()));
         found
+    }
+
+    async fn exists(&self) -> Result<bool, ClientError> {
+        let usual = SubjectName::of_keys(&self.topic);
+        let selected = topic_subjects::read(&self.admin, &self.topic).await?;
+        if selected.of_keys(&self.topic).names() != std::slice::from_ref(&usual) {
+            return Ok(true);
+        }
+        has_versions(&self.admin, &usual).await
     }
 }

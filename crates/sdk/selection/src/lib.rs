@@ -17,12 +17,13 @@ pub mod limits;
 mod mismatch;
 mod rules;
 mod schema_check;
+mod topic_subjects;
 mod trial;
 
 pub use decider::{BATCH_RECORDS_MAX, Decider};
 pub use decision::{Decision, PartError};
 pub use evaluation::{evaluate_in_background, facts, parse_filter};
 pub use mismatch::{Change, Mismatch};
-pub use rules::Rules;
+pub use rules::{Rules, redrive_decoding};
 pub use schema_check::{SchemaCheck, SchemaChecker};
 pub use trial::{RecordCounts, Trial};

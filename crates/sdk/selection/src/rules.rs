@@ -59,3 +59,11 @@ impl PartialEq for Rules {
             && self.filter.as_deref().map(Filter::text) == other.filter.as_deref().map(Filter::text)
     }
 }
+
+/// What the filter of a redrive decodes. One on the headers of dead letters must also find those that cannot be decoded.
+pub const fn redrive_decoding(of_subscription: Decoding) -> Decoding {
+    match of_subscription {
+        Decoding::Body => Decoding::Filter,
+        decoding => decoding,
+    }
+}

@@ -1,6 +1,7 @@
 //! Reads the live schemas of a topic, and compares a filter with them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,13 +10,14 @@ use flotilla_client::internal::subjects::{
     DescribeSubjectRequest, GetRegisteredSchemaRequest, Subject, call, list,
 };
 use flotilla_client::{ApiError, Client, ClientError, Decoding, ErrorCode, TopicName};
-use flotilla_codec::{DecodeError, Decoder, Part, SchemaKey};
+use flotilla_codec::{DecodeError, Decoder, Part, RegisteredSchema, Schema, SchemaKey};
 use flotilla_filter::{FieldUse, Filter};
-use flotilla_types::SchemaId;
+use flotilla_types::{SchemaId, SchemaType};
 use tokio::time::timeout;
 
 use crate::limits::{FILTER_CHECK_SUBJECTS_MAX, FILTER_CHECK_VERSIONS_MAX, FILTER_TRIAL_MS_MAX};
 use crate::mismatch::{self, History, Mismatch};
+use crate::topic_subjects;
 
 /// How a filter fits the schemas of its topic.
 #[derive(Clone, Debug, Default)]
@@ -49,28 +51,21 @@ impl SchemaChecker {
         decoding: Decoding,
         used: &[SchemaId],
     ) -> Result<SchemaCheck, ClientError> {
-        let client = &self.client;
-        let reads_key = filter.reads_key() && decoding != Decoding::None;
+        let parts = [
+            (Part::Value, filter.reads_message()),
+            (Part::Key, filter.reads_key() && decoding != Decoding::None),
+        ];
         let mut check = SchemaCheck::default();
-        if !filter.reads_message() && !reads_key {
-            return Ok(check);
-        }
         let comparing = async {
-            let named = list(client, &format!("{topic}-")).await?.subjects;
-            let of_part = |part| {
-                let subjects = named.iter();
-                let subjects =
-                    subjects.filter(|subject| part_of(&subject.name, topic) == Some(part));
-                Vec::from_iter(subjects.cloned())
-            };
-            if filter.reads_message() {
-                let mut subjects = of_part(Part::Value);
-                subjects.extend(record_subjects(client, used, &subjects).await?);
-                check.compare(self, filter, Part::Value, subjects).await?;
-            }
-            if reads_key {
-                let subjects = of_part(Part::Key);
-                check.compare(self, filter, Part::Key, subjects).await?;
+            for (part, _) in parts.into_iter().filter(|(_, is_read)| *is_read) {
+                let mut subjects = self.subjects_of(topic, part).await?;
+                let mut histories = Vec::new();
+                if part == Part::Value {
+                    subjects.extend(record_subjects(&self.client, used, &subjects).await?);
+                    histories.extend(self.own_schema(topic).await?);
+                }
+                histories.extend(check.load_all(&self.decoder, subjects).await?);
+                check.compare(&self.client, filter, part, histories).await?;
             }
             Ok(())
         };
@@ -82,24 +77,67 @@ impl SchemaChecker {
             }
         }
     }
+
+    /// Those that are named after the topic, and those that its settings list.
+    async fn subjects_of(
+        &self,
+        topic: &TopicName,
+        part: Part,
+    ) -> Result<Vec<Subject>, ClientError> {
+        let mut subjects = match list(&self.client, &format!("{topic}-")).await {
+            Ok(listed) => listed.subjects,
+            // The node is of a release without the registry.
+            Err(error) if error.code() == ErrorCode::InvalidArgument => return Ok(Vec::new()),
+            Err(error) => return Err(error),
+        };
+        subjects.retain(|subject| part_of(&subject.name, topic) == Some(part));
+        let settings = topic_subjects::read(&self.client.admin(), topic).await?;
+        let selection = match part {
+            Part::Key => settings.of_keys(topic),
+            Part::Value => settings.of_values(topic),
+        };
+        for name in selection.names() {
+            if part_of(name.as_str(), topic) != Some(part) {
+                let listed = list(&self.client, name.as_str()).await?.subjects;
+                subjects.extend(
+                    listed
+                        .into_iter()
+                        .find(|subject| subject.name == name.as_str()),
+                );
+            }
+        }
+        Ok(subjects)
+    }
+
+    /// The latest version of the JSON Schema that belongs to the topic itself. New records have no other.
+    async fn own_schema(&self, topic: &TopicName) -> Result<Option<History>, ClientError> {
+        if !self.client.has_schema(topic).await? {
+            return Ok(None);
+        }
+        let Some(latest) = self.client.admin().list_schemas(topic).await?.pop() else {
+            return Ok(None);
+        };
+        let parse = move || Schema::parse_stored(SchemaType::Json, &latest.schema, &[]);
+        let parsed = flotilla_compute::run(&compute_share(&self.client), parse).await;
+        let schema = parsed.map_err(internal)?.map_err(internal)?;
+        let id = SchemaId::new(0);
+        Ok(Some(History {
+            subject: topic.to_string(),
+            versions: vec![(latest.version, Arc::new(RegisteredSchema { id, schema }))],
+        }))
+    }
 }
 
 impl SchemaCheck {
     async fn compare(
         &mut self,
-        checker: &SchemaChecker,
+        client: &Client,
         filter: &Arc<Filter>,
         part: Part,
-        subjects: Vec<Subject>,
+        histories: Vec<History>,
     ) -> Result<(), ClientError> {
-        if let Some(first) = subjects.get(FILTER_CHECK_SUBJECTS_MAX) {
-            let omission = format!("the topic has too many subjects, from {} on", first.name);
-            self.omissions.push(omission);
-        }
-        let mut histories = Vec::new();
-        for subject in subjects.into_iter().take(FILTER_CHECK_SUBJECTS_MAX) {
-            histories.push(self.load(&checker.decoder, subject).await?);
-        }
+        let versions = histories.iter().flat_map(|history| &history.versions);
+        self.version_count += versions.count();
         let is_complete = self.omissions.is_empty();
         let filter = Arc::clone(filter);
         let find = move || {
@@ -107,13 +145,28 @@ impl SchemaCheck {
             let uses: Vec<_> = uses.filter(|used| is_in(used, part)).collect();
             mismatch::find(&uses, &histories)
         };
-        let found = flotilla_compute::run(&compute_share(&checker.client), find).await;
-        let mut found =
-            found.map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
+        let found = flotilla_compute::run(&compute_share(client), find).await;
+        let mut found = found.map_err(internal)?;
         // A version that was left out can have what the others lack.
         found.retain(|mismatch| is_complete || matches!(mismatch, Mismatch::Changed { .. }));
         self.mismatches.extend(found);
         Ok(())
+    }
+
+    async fn load_all(
+        &mut self,
+        decoder: &Decoder,
+        subjects: Vec<Subject>,
+    ) -> Result<Vec<History>, ClientError> {
+        if let Some(first) = subjects.get(FILTER_CHECK_SUBJECTS_MAX) {
+            let omission = format!("the topic has too many subjects, from {} on", first.name);
+            self.omissions.push(omission);
+        }
+        let mut histories = Vec::new();
+        for subject in subjects.into_iter().take(FILTER_CHECK_SUBJECTS_MAX) {
+            histories.push(self.load(decoder, subject).await?);
+        }
+        Ok(histories)
     }
 
     async fn load(&mut self, decoder: &Decoder, subject: Subject) -> Result<History, ClientError> {
@@ -130,7 +183,6 @@ impl SchemaCheck {
                 Err(error) => self.omissions.push(error.to_string()),
             }
         }
-        self.version_count += versions.len();
         Ok(History {
             subject: subject.name,
             versions,
@@ -180,6 +232,10 @@ async fn record_subjects(
         );
     }
     Ok(subjects)
+}
+
+fn internal(error: impl Error) -> ApiError {
+    ApiError::new(ErrorCode::Internal, error.to_string())
 }
 
 fn is_out_of_sight(error: &ClientError) -> bool {

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use flotilla_client::admin::DetailedSubscription;
 use flotilla_client::{
-    ApiError, Client, ClientError, ConsumerRecord, DeliveryOptions, ErrorCode, FetchOptions,
-    Offset, OffsetSpec, PartitionIndex, TopicName,
+    ApiError, Client, ClientError, ConsumerRecord, Decoding, DeliveryOptions, ErrorCode,
+    FetchOptions, Offset, OffsetSpec, PartitionIndex, TopicName, dead_letter_topic,
 };
+use flotilla_filter::Filter;
 use flotilla_types::ErrorChain;
 use futures::future::try_join;
 use tokio::time::timeout;
 
 use crate::limits::{FILTER_TRIAL_MS_MAX, FILTER_TRIAL_RECORDS_MAX};
-use crate::{Decider, Decision, Rules, SchemaCheck, SchemaChecker, parse_filter};
+use crate::{Decider, Decision, Rules, SchemaCheck, SchemaChecker, parse_filter, redrive_decoding};
 
 /// The records come from at most this many partitions.
 const PARTITIONS_MAX: usize = 20;
@@ -49,9 +50,30 @@ impl Trial {
     pub async fn run(client: &Client, subscription: &DetailedSubscription) -> Option<Self> {
         let filter = parse_filter(client, &subscription.work).await?;
         let topic = &subscription.work.topic;
+        Some(Self::on_topic(client, topic, filter, subscription.details.delivery.decode).await)
+    }
+
+    /// Tries the filter of a redrive on the latest dead letters of the subscription. `None` if the filter is invalid.
+    pub async fn on_dead_letters(
+        client: &Client,
+        subscription: &DetailedSubscription,
+        filter: &str,
+    ) -> Option<Self> {
+        let filter = Arc::new(Filter::parse(filter).ok()?);
+        let topic = dead_letter_topic(&subscription.work.name);
+        let decoding = redrive_decoding(subscription.details.delivery.decode);
+        Some(Self::on_topic(client, &topic, filter, decoding).await)
+    }
+
+    async fn on_topic(
+        client: &Client,
+        topic: &TopicName,
+        filter: Arc<Filter>,
+        decoding: Decoding,
+    ) -> Self {
         let rules = Rules {
             filter: Some(Arc::clone(&filter)),
-            decoding: subscription.details.delivery.decode,
+            decoding,
             ..Rules::default()
         };
         let decider = Decider::new(client, topic);
@@ -71,7 +93,7 @@ impl Trial {
         trial.schemas = SchemaChecker::new(client)
             .check(topic, &filter, rules.decoding, &used)
             .await;
-        Some(trial)
+        trial
     }
 
     /// Whether a change of this setting can change what the filter selects.

@@ -141,7 +141,6 @@ impl<O: Output> Walker<'_, O> {
     fn record(&mut self, record: &Record) -> Decoded<()> {
         self.spend(record.fields.len())?;
         let encoded = self.input.0;
-        let start = self.output.position();
         self.open("{")?;
         for field in &record.fields {
             self.output.separate();
@@ -150,12 +149,12 @@ impl<O: Output> Walker<'_, O> {
             self.value(field.type_id)
                 .map_err(|error| error.inside(Segment::field(&field.name)))?;
         }
-        self.close("}");
         if O::HAS_TEXT && record.is_variable_scale_decimal(self.types) {
             let mut fields = Input(encoded);
             self.output
-                .note_decimal_object(start, fields.int()?, fields.bytes()?);
+                .note_decimal_object(fields.int()?, fields.bytes()?);
         }
+        self.close("}");
         Ok(())
     }
 

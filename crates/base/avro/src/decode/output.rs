@@ -4,7 +4,7 @@ use std::fmt::{Debug, Write};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use flotilla_json::DecimalSpan;
+use flotilla_json::{DECIMAL_FIELD, DecimalSpan};
 
 use super::error::{DecodeErrorKind, Decoded};
 use crate::decimal::Decimal;
@@ -32,12 +32,8 @@ pub(super) trait Output {
         Ok(())
     }
 
-    fn position(&self) -> usize {
-        0
-    }
-
-    /// The object that began at `start` and has just ended is a decimal.
-    fn note_decimal_object(&mut self, _start: usize, _scale: i64, _unscaled: &[u8]) {}
+    /// The object whose last field has just ended is a decimal.
+    fn note_decimal_object(&mut self, _scale: i64, _unscaled: &[u8]) {}
 
     fn check_size(&self) -> Decoded<()> {
         Ok(())
@@ -110,7 +106,7 @@ impl Output for Json {
             decimal.write_text(&mut self.text, bytes);
             self.decimals.push(DecimalSpan {
                 span: start - 1..self.text.len() + 1,
-                number: self.text[start..].to_owned(),
+                replacement: self.text[start..].to_owned(),
             });
         } else {
             self.check_room(bytes.len())?;
@@ -120,12 +116,8 @@ impl Output for Json {
         Ok(())
     }
 
-    fn position(&self) -> usize {
-        self.text.len()
-    }
-
-    /// One beyond the limits stays an object, so a filter that compares it fails.
-    fn note_decimal_object(&mut self, start: usize, scale: i64, unscaled: &[u8]) {
+    /// One beyond the limits gets no number, so a filter that compares it fails.
+    fn note_decimal_object(&mut self, scale: i64, unscaled: &[u8]) {
         let Ok(scale) = u16::try_from(scale) else {
             return;
         };
@@ -133,11 +125,11 @@ impl Output for Json {
         if usize::from(scale) > scale_max || unscaled.len() > AVRO_DECIMAL_BYTES_MAX {
             return;
         }
-        let mut number = String::new();
+        let mut replacement = format!(r#","{DECIMAL_FIELD}":"#);
         let precision = u16::MAX;
-        Decimal { precision, scale }.write_text(&mut number, unscaled);
-        let span = start..self.text.len();
-        self.decimals.push(DecimalSpan { span, number });
+        Decimal { precision, scale }.write_text(&mut replacement, unscaled);
+        let span = self.text.len()..self.text.len();
+        self.decimals.push(DecimalSpan { span, replacement });
     }
 
     fn check_size(&self) -> Decoded<()> {

@@ -114,7 +114,10 @@ impl Writer<'_> {
         scalars::write_string(&mut self.out, &text);
         if matches!(message.well_known, Some(WellKnown::Decimal)) {
             let span = start..self.out.len();
-            self.decimals.push(DecimalSpan { span, number: text });
+            self.decimals.push(DecimalSpan {
+                span,
+                replacement: text,
+            });
         }
         Ok(())
     }

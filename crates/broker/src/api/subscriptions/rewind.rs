@@ -23,9 +23,12 @@ pub(super) async fn check_level(
     node: &Node,
     request: &v1::SubscriptionRequest,
 ) -> Result<(), ApiError> {
-    let feature = match request.kind {
+    let feature = match &request.kind {
         Some(Kind::Skip(_)) => "skipping messages",
         Some(Kind::CancelRedrives(_)) => "canceling a redrive",
+        Some(Kind::Redrive(redrive)) => {
+            return node.require_level_of_filter(&redrive.filter).await;
+        }
         _ => return Ok(()),
     };
     let required = node.require_level(LATER_REQUESTS_LEVEL, feature).await;

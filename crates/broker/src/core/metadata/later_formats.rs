@@ -7,6 +7,7 @@ use flotilla_config::{
     DeliveryOptions, KafkaSetting, LocalRetention, SchemaValidation, SubscriptionSettings,
     TopicConfig, TopicProfile, TopicSubjects,
 };
+use flotilla_filter::Filter;
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessRule, ResourceKind};
 use flotilla_state::metadata::{
@@ -29,12 +30,25 @@ const QUEUES_LEVEL: FormatLevel = FormatLevel::new(3);
 const DECODING_LEVEL: FormatLevel = FormatLevel::new(3);
 /// From this format level on, a queue can have `max_in_flight` and `save_expiring_unused`.
 const QUEUE_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(4);
-/// From this format level on, a subscription can have `on_filter_error`.
+/// From this format level on, a subscription can have `on_filter_error`, and a filter can convert numbers and read the type.
 const FILTER_ERRORS_LEVEL: FormatLevel = FormatLevel::new(4);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Node {
+    /// Fails if some nodes cannot parse the filter. An invalid filter passes: its own check gives the reason.
+    pub(crate) async fn require_level_of_filter(&self, filter: &str) -> Result<(), ApiError> {
+        if self.state().format_level() >= FILTER_ERRORS_LEVEL {
+            return Ok(());
+        }
+        let Ok(Some(name)) = Filter::parse(filter).map(|filter| filter.level_4_name()) else {
+            return Ok(());
+        };
+        let feature = format!("{name} in filters");
+        let required = self.require_level(FILTER_ERRORS_LEVEL, &feature).await;
+        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    }
+
     /// The format level of the cluster. In a cluster that has just started, waits briefly until it is raised.
     pub(crate) async fn settled_format_level(&self) -> FormatLevel {
         self.await_format_level(LEVEL).await
@@ -198,6 +212,11 @@ impl Node {
                 .await;
             required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
         }
+        for config in subscription_configs(command) {
+            if let Some(filter) = config.get("filter") {
+                self.require_level_of_filter(filter).await?;
+            }
+        }
         if let Some(key) = subscription_key(command, SubscriptionSettings::is_later) {
             let feature = format!("{key} of subscriptions");
             let required = self.require_level(PUSH_OPTIONS_LEVEL, &feature).await;
@@ -304,17 +323,20 @@ fn has_denials(command: &MetadataCommand) -> bool {
 
 /// The first key of a subscription that `is_later` selects. Earlier releases cannot read a subscription with such a key.
 fn subscription_key(command: &MetadataCommand, is_later: fn(&str) -> bool) -> Option<&str> {
+    let configs = subscription_configs(command).into_iter();
+    let mut keys = configs.flat_map(BTreeMap::keys).map(String::as_str);
+    keys.find(|key| is_later(key))
+}
+
+fn subscription_configs(command: &MetadataCommand) -> Vec<&BTreeMap<String, String>> {
     match command {
         MetadataCommand::Work(
             WorkCommand::Create { id, config, .. } | WorkCommand::Configure { id, config, .. },
-        ) if id.kind == WorkKind::Subscription => {
-            let mut keys = config.keys().map(String::as_str);
-            keys.find(|key| is_later(key))
+        ) if id.kind == WorkKind::Subscription => vec![config],
+        MetadataCommand::Together { commands, .. } => {
+            commands.iter().flat_map(subscription_configs).collect()
         }
-        MetadataCommand::Together { commands, .. } => commands
-            .iter()
-            .find_map(|command| subscription_key(command, is_later)),
-        _ => None,
+        _ => Vec::new(),
     }
 }
 

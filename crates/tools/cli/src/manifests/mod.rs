@@ -33,6 +33,7 @@ use crate::error::CommandError;
 use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::source::Source;
+use crate::subscriptions::trial::try_applied;
 use crate::{Exit, GlobalOptions, Output, later_settings};
 use plan::{Changes, Counts};
 use subject_changes::SubjectChanges;
@@ -111,6 +112,7 @@ pub(crate) async fn apply(args: ApplyArgs, context: Context<'_>) -> Result<Exit,
         OutputFormat::Table => plan::print_done(&applied, output)?,
         OutputFormat::Json => output.json(&plan::to_json(&applied, true))?,
     }
+    try_applied(&admin, &applied.manifest.subscription_changes, output).await;
     Ok(Exit::Done)
 }
 

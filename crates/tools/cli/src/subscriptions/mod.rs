@@ -10,7 +10,7 @@ mod redrive_wait;
 mod render;
 mod requests;
 mod retries;
-mod trial;
+pub(crate) mod trial;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::arguments::{RedriveArgs, RewindArgs, parse_hours};
 use super::redrive_wait::RedriveWait;
-use super::{POLL_INTERVAL, describe, render};
+use super::{POLL_INTERVAL, describe, render, trial};
 use crate::error::CommandError;
 use crate::output::{OutputFormat, one_line};
 use crate::prompt::Prompt;
@@ -95,6 +95,9 @@ impl Requester<'_> {
             return self.cancel().await;
         }
         let (admin, name) = (&self.admin, &self.name);
+        if let Some(filter) = &args.filter {
+            trial::try_redrive(admin, name, filter, self.output).await;
+        }
         let options = RedriveOptions {
             messages_max: args.max_messages,
             filter: args.filter.clone(),

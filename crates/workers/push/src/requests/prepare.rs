@@ -10,7 +10,7 @@ use flotilla_client::{
     PartitionIndex, Timestamp, TopicId, TopicName,
 };
 use flotilla_filter::Filter;
-use flotilla_selection::{Decider, Decision, Rules};
+use flotilla_selection::{Decider, Decision, Rules, redrive_decoding};
 use tokio::time::sleep;
 
 use crate::context::Context;
@@ -44,11 +44,7 @@ pub(crate) struct Redriven {
 
 impl Topics {
     pub(crate) fn of(context: &Context) -> Self {
-        // A filter on the headers of dead letters must also find those that cannot be decoded.
-        let decoding = match context.access.borrow().details.delivery.decode {
-            Decoding::Body => Decoding::Filter,
-            decoding => decoding,
-        };
+        let decoding = redrive_decoding(context.access.borrow().details.delivery.decode);
         Self {
             client: context.node_client.clone(),
             decider: context.decider.clone(),
