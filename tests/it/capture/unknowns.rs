@@ -2,6 +2,7 @@
 
 use flotilla_client::Client;
 use flotilla_client::admin::{ConnectorPhase, VerificationOutcome, VerifyOptions};
+use flotilla_harness::cluster::flotilla;
 use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use flotilla_harness::postgres::Postgres;
@@ -68,6 +69,8 @@ async fn replaced_values_are_marked() {
     session.execute("UPDATE pages SET views = 1").await.unwrap();
     let detail = wait_for_detail(&client, |detail| detail.contains("embedding")).await;
     assert_contains(&detail, &columns);
+    let of_cluster = flotilla(&["doctor", &cluster.bootstrap_argument()], "").await;
+    assert_contains(&of_cluster.stdout, &columns);
     assert_contains(&notes(&client).await, &["in embedding", "NULL in seen"]);
     let update = read(&client, &name("pages")).await.pop().unwrap();
     assert_eq!(header(&update, "__flotilla.unchanged"), "embedding");

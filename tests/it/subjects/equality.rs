@@ -5,7 +5,7 @@ use flotilla_client::internal::subjects::{
     self, FindSubjectVersionRequest, GetRegisteredSchemaRequest, ImportSubjectVersionRequest,
     RegisterSubjectVersionRequest, SchemaReference, SchemaSource,
 };
-use flotilla_harness::cluster::Cluster;
+use flotilla_harness::cluster::{Cluster, flotilla};
 use flotilla_harness::phase::phase;
 
 use super::registry::delete;
@@ -134,6 +134,20 @@ async fn schema_that_nodes_cannot_use_is_stored_with_a_warning() {
     let large = format!(r#"{{"const":"{}"}}"#, "a".repeat(70_000));
     let (_, warnings) = register(client, "large", source("JSON", &large, &[])).await;
     assert!(warnings.contains("cannot validate"), "{warnings}");
+
+    phase("doctor names a topic that would refuse all records");
+    let bootstrap = cluster.bootstrap_argument();
+    let settings = [
+        "--config=value_subjects=large",
+        "--config=value_validation=full",
+    ];
+    flotilla(
+        &["topic", "create", "t", settings[0], settings[1], &bootstrap],
+        "",
+    )
+    .await;
+    let doctor = flotilla(&["doctor", &bootstrap], "").await.stdout;
+    assert!(doctor.contains("topic t refuses all records"), "{doctor}");
 
     phase("it can be a reference, and be followed by other versions");
     let referring = source("JSON", r#"{"items":{"$ref":"a"}}"#, &[("a", "large", 1)]);

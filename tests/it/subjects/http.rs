@@ -124,8 +124,7 @@ async fn published_json_is_encoded_and_reads_decode_it() {
     assert_eq!(stored["records"][0]["value"], "\0\0\0\0\x01\x06");
     assert!(!stored.to_string().contains("content-type"), "{stored}");
     let mut expected = stored.clone();
-    expected["records"][0]["value_decoded"] =
-        json!({ "json": r#"{"amount":3}"#, "schema_id": 1, "schema_type": "AVRO" });
+    expected["records"][0]["value_decoded"] = json!({ "json": r#"{"amount":3}"#, "schema_id": 1, "schema_type": "AVRO", "message_type": "Order" });
     assert_eq!(
         read(&address, &format!("{RECORDS}?decode=true")).await,
         expected

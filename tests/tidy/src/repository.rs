@@ -55,11 +55,11 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("codec", &["client", "compute", "formats", "json", "types"]),
     ("kbroker-config", &[]),
     ("receiver", &["identity", "kbroker-config", "types"]),
-    ("selection", &["client", "codec", "compute", "filter", "json", "types"]),
+    ("selection", &["client", "codec", "compute", "config", "filter", "json", "types"]),
     ("services", &["client", "encoding", "protocol", "types"]),
     // interfaces
     ("api-json", &["client", "doctor", "selection"]),
-    ("doctor", &["client", "filter", "selection", "types"]),
+    ("doctor", &["client", "codec", "config", "filter", "selection", "types"]),
     ("http", &["api-json", "cdc-config", "client", "codec", "compute", "config", "doctor", "filter", "identity", "ingress", "json", "net", "selection", "types"]),
     ("ingress", &["client", "identity", "net", "quota", "types"]),
     ("kafka", &["batch", "client", "config", "identity", "ingress", "local", "net", "pages", "types"]),

@@ -48,6 +48,8 @@ pub use spelling::SpellingError;
 pub use subscription_config::{SubscriptionConfig, SubscriptionConfigError};
 pub use subscription_secret::SubscriptionSecret;
 pub use subscription_settings::{SubscriptionSettings, SubscriptionSettingsError};
-pub use topic_config::{CleanupPolicy, TopicConfig, TopicConfigError, Visibility};
+pub use topic_config::{
+    CleanupPolicy, TopicConfig, TopicConfigError, Visibility, advice_for_confluent_setting,
+};
 pub use topic_profile::{TopicProfile, TopicProfileError};
-pub use topic_subjects::{SubjectSelection, TopicSubjects, advice_for_confluent_setting};
+pub use topic_subjects::{SubjectSelection, TopicSubjects};

@@ -155,13 +155,28 @@ pub enum TopicConfigError {
 }
 
 fn advice_for_unknown(key: &str) -> String {
-    if let Some(advice) = crate::advice_for_confluent_setting(key) {
+    if let Some(advice) = advice_for_confluent_setting(key) {
         return advice.to_owned();
     }
-    let keys = TopicConfig::KEYS
-        .into_iter()
-        .chain(crate::optional_settings::keys());
-    format!("use one of {}", Vec::from_iter(keys).join(", "))
+    let keys = TopicConfig::KEYS.join(", ");
+    format!(
+        "use one of {keys}, local_retention_bytes, local_retention_ms, key_validation, value_validation, key_subjects, value_subjects"
+    )
+}
+
+/// Flotilla's way to write a setting of Confluent's broker for the validation of schemas.
+pub fn advice_for_confluent_setting(name: &str) -> Option<&'static str> {
+    Some(match name {
+        "confluent.key.schema.validation" => "write key_validation=id instead of true",
+        "confluent.value.schema.validation" => "write value_validation=id instead of true",
+        "confluent.key.subject.name.strategy" => {
+            "name the subjects in key_subjects, with TOPIC-* for TopicRecordNameStrategy"
+        }
+        "confluent.value.subject.name.strategy" => {
+            "name the subjects in value_subjects, with TOPIC-* for TopicRecordNameStrategy"
+        }
+        _ => return None,
+    })
 }
 
 const CLEANUP_POLICY: &str = "cleanup_policy";

@@ -196,21 +196,6 @@ impl fmt::Display for SubjectSelection {
     }
 }
 
-/// Flotilla's way to write a setting of Confluent's broker for the validation of schemas.
-pub fn advice_for_confluent_setting(name: &str) -> Option<&'static str> {
-    Some(match name {
-        "confluent.key.schema.validation" => "write key_validation=id instead of true",
-        "confluent.value.schema.validation" => "write value_validation=id instead of true",
-        "confluent.key.subject.name.strategy" => {
-            "name the subjects in key_subjects, with TOPIC-* for TopicRecordNameStrategy"
-        }
-        "confluent.value.subject.name.strategy" => {
-            "name the subjects in value_subjects, with TOPIC-* for TopicRecordNameStrategy"
-        }
-        _ => return None,
-    })
-}
-
 /// Sorted, so that equal lists have one text.
 fn parse_list(key: &'static str, text: &str) -> Result<Vec<SubjectName>, TopicConfigError> {
     let mut list = Vec::new();

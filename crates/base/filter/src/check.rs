@@ -5,8 +5,8 @@
 
 use cel::common::ast::{ComprehensionExpr, EntryExpr, Expr, IdedExpr};
 
-use crate::facts::{MESSAGE_TYPE, NAMES};
 use crate::limits::FILTER_DEPTH_MAX;
+use crate::names::{MESSAGE_TYPE, NAMES};
 
 /// Operators and functions that expressions can use. The names of operators are those of the library.
 const FUNCTIONS: [&str; 25] = [

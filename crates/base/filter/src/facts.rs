@@ -6,30 +6,14 @@ use std::sync::Arc;
 use cel::objects::{Key, Map};
 use cel::{Context, Value};
 use flotilla_batch::Header;
+use flotilla_json::Step;
 use flotilla_types::Timestamp;
 use serde_json::Value as Json;
 
 use crate::decimal_objects::replace_by_numbers;
 use crate::fields::FieldUse;
-
-pub(crate) const HEADERS: &str = "headers";
-pub(crate) const KEY: &str = "key";
-pub(crate) const MESSAGE: &str = "message";
-pub(crate) const MESSAGE_TYPE: &str = "message_type";
-pub(crate) const OFFSET: &str = "offset";
-pub(crate) const PARTITION: &str = "partition";
-pub(crate) const PUBLISH_TIME: &str = "publish_time";
-pub(crate) const TOPIC: &str = "topic";
-pub(crate) const NAMES: [&str; 8] = [
-    HEADERS,
-    KEY,
-    MESSAGE,
-    MESSAGE_TYPE,
-    OFFSET,
-    PARTITION,
-    PUBLISH_TIME,
-    TOPIC,
-];
+use crate::names::{HEADERS, KEY, MESSAGE, MESSAGE_TYPE, OFFSET, PARTITION, PUBLISH_TIME, TOPIC};
+use crate::unchanged::make_unknown;
 
 /// A message.
 #[derive(Clone, Copy, Debug)]
@@ -82,6 +66,20 @@ impl Facts<'_> {
         for name in names {
             context.add_variable_from_value(*name, self.value_of(name, uses));
         }
+    }
+
+    /// Replaces `message` by one in which the values at these paths are unknown.
+    pub(crate) fn hide_in(
+        &self,
+        context: &mut Context<'_, '_>,
+        paths: &[&[Step]],
+        uses: &[FieldUse],
+    ) {
+        let mut message = self.message(uses);
+        for path in paths {
+            make_unknown(&mut message, path);
+        }
+        context.add_variable_from_value(MESSAGE, from_json(message));
     }
 
     fn value_of(&self, name: &str, uses: &[FieldUse]) -> Value {

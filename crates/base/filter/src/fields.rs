@@ -9,7 +9,7 @@ use cel::common::ast::operators::{
 use cel::common::ast::{CallExpr, EntryExpr, Expr, IdedExpr, LiteralValue};
 use flotilla_json::{Step, ValueKind, quoted};
 
-use crate::facts::{KEY, MESSAGE, MESSAGE_TYPE, NAMES};
+use crate::names::{KEY, MESSAGE, MESSAGE_TYPE, NAMES};
 
 /// A property of the message, or a value inside of one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

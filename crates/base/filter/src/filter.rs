@@ -11,11 +11,11 @@ use crate::budget::Budget;
 use crate::check::{LEVEL_4_NAMES, check, too_deep};
 use crate::comparison::expectations;
 use crate::estimate::check_cost;
-use crate::facts::{KEY, MESSAGE, MESSAGE_TYPE, NAMES};
 use crate::fields::field_uses;
 use crate::limits::{FILTER_DEPTH_MAX, FILTER_STEPS_BASE, FILTER_STEPS_MAX, FILTER_STEPS_PER_BYTE};
 use crate::metering::{Comparing, EvaluationError, MeteredExpression};
-use crate::{Facts, FieldUse, FilterError, OverBudget};
+use crate::names::{KEY, MESSAGE, MESSAGE_TYPE, NAMES};
+use crate::{Facts, FieldUse, FilterError, OverBudget, unchanged};
 
 static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let environment = Env::stdlib().with_optional_support(false);
@@ -167,14 +167,29 @@ impl Filter {
         names: &[&'static str],
         budget: impl Fn() -> Budget,
     ) -> Result<Evaluation, OverBudget> {
-        let evaluate = |comparing| {
+        let context = || {
             let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
             facts.add_to(&mut context, names, &self.uses);
-            self.expression.evaluate(context, budget(), comparing)
+            context
         };
+        let evaluate = |comparing| self.expression.evaluate(context(), budget(), comparing);
         let error = match evaluate(Comparing::Strictly)? {
             Ok(true) => return Ok(Evaluation::True),
-            Ok(false) => return Ok(Evaluation::False),
+            Ok(false) => {
+                let unchanged = unchanged::read_columns(facts.headers, &self.uses);
+                if unchanged.is_empty() || !names.contains(&MESSAGE) {
+                    return Ok(Evaluation::False);
+                }
+                let mut context = context();
+                facts.hide_in(&mut context, &unchanged, &self.uses);
+                match self
+                    .expression
+                    .evaluate(context, budget(), Comparing::Strictly)?
+                {
+                    Ok(false) => return Ok(Evaluation::False),
+                    Ok(true) | Err(_) => EvaluationError::Unchanged,
+                }
+            }
             Err(error) => error,
         };
         if matches!(error, EvaluationError::WrongKind(_))
@@ -374,6 +389,7 @@ mod tests {
             ("headers.region == 1", "headers.region is text"),
             ("message.note > 1", "message.note is null"),
             ("message.amuont > 1", "amuont"),
+            ("has(message.note.text)", "reads a field of null"),
             ("message.amount", "neither true nor false"),
         ] {
             let result = evaluate(expression, order);
@@ -406,6 +422,39 @@ mod tests {
         ] {
             assert!(accepts(expression, order), "{expression}");
         }
+    }
+
+    #[test]
+    fn unchanged_column_does_not_make_a_filter_false() {
+        let result = |expression, value| {
+            with_facts(expression, value, |filter, facts| {
+                let headers = &[Header {
+                    key: "__flotilla.unchanged".to_owned(),
+                    value: Some("ids,body".into()),
+                }];
+                filter
+                    .evaluate(&Facts { headers, ..*facts }, || false)
+                    .unwrap()
+            })
+        };
+        let placeholder =
+            r#"{"op":"u","after":{"body":"__debezium_unavailable_value","ids":null}}"#;
+        for (expression, value) in [
+            ("message.after.body.startsWith('urgent')", placeholder),
+            ("message.after.body == 'urgent'", placeholder),
+            (
+                "message.after.ids != null && 7 in message.after.ids",
+                placeholder,
+            ),
+            ("has(message.body) && size(message.body) > 9", "{}"),
+        ] {
+            assert!(
+                matches!(result(expression, value), Evaluation::Undecided(_)),
+                "{expression}"
+            );
+        }
+        let decided = "message.op == 'd' && message.after.body == 'urgent'";
+        assert_eq!(result(decided, placeholder), Evaluation::False);
     }
 
     #[test]

@@ -16,6 +16,8 @@ mod fields;
 mod filter;
 mod limits;
 mod metering;
+mod names;
+mod unchanged;
 
 pub use error::{FilterError, OverBudget};
 pub use facts::{Facts, KeyFormat, ValueType};

@@ -20,6 +20,8 @@ use crate::OverBudget;
 use crate::budget::{Budget, size, text_size};
 use crate::comparison::{Expectation, WrongKind};
 
+/// How the errors of the library name the operator that reads a field.
+const FIELD_SELECTION: &str = "overload for '_._'";
 /// The function that charges the budget. Users cannot write this name. Its arguments are the index of a [`Meter`], and a value.
 const METER: &str = "@meter";
 
@@ -110,6 +112,9 @@ impl MeteredExpression {
             (Ok(Value::Bool(is_true)), _) => Ok(is_true),
             (_, Some(wrong_kind)) => Err(EvaluationError::WrongKind(wrong_kind)),
             (Ok(_), None) => Err(EvaluationError::NotBoolean),
+            (Err(error), None) if error.to_string().contains(FIELD_SELECTION) => {
+                Err(EvaluationError::NoObject)
+            }
             (Err(error), None) => Err(EvaluationError::Failed(Box::new(error))),
         })
     }
@@ -122,6 +127,15 @@ pub(crate) enum EvaluationError {
     NotBoolean,
     #[error(transparent)]
     WrongKind(WrongKind),
+    #[error(
+        "the result depends on a large value that the update has not changed, and that its event lacks: give the table REPLICA \
+         IDENTITY FULL"
+    )]
+    Unchanged,
+    #[error(
+        "the filter reads a field of null, or of another value that is no object: test that value with != null"
+    )]
+    NoObject,
     #[error(transparent)]
     Failed(Box<ExecutionError>),
 }

@@ -4,6 +4,8 @@
 //! no other crate of the workspace.
 
 mod caller_credentials;
+#[doc(hidden)]
+pub mod capture_headers;
 mod cluster;
 mod defect;
 mod error_chain;

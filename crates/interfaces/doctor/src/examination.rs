@@ -11,6 +11,7 @@ use crate::filters::{self, SchemaChecks};
 use crate::findings::{Finding, Findings, Severity};
 use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
+use crate::unusable_schemas::{self, UnusableSchema};
 use crate::validation::{self, DeletedSubject};
 use crate::{
     access_rules, conditions, nodes, placement, recoveries, takeover, topics, transactions,
@@ -30,6 +31,7 @@ pub struct Examination {
     mismatches: Result<SchemaChecks, ClientError>,
     second_queues: Result<SecondQueues, ClientError>,
     deleted_subjects: Result<Vec<DeletedSubject>, ClientError>,
+    unusable_schemas: Result<Vec<UnusableSchema>, ClientError>,
     /// `None` if the caller may not describe the cluster.
     archive: Option<Result<ArchiveDescription, ClientError>>,
     /// The kinds of things of which the caller may not describe all.
@@ -74,6 +76,7 @@ impl Examination {
         let survey = survey?;
         Ok(Self {
             deleted_subjects: Box::pin(validation::find(admin)).await,
+            unusable_schemas: Box::pin(unusable_schemas::find(admin)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -103,6 +106,7 @@ impl Examination {
         let survey = survey?;
         Ok(Self {
             deleted_subjects: Box::pin(validation::find(admin)).await,
+            unusable_schemas: Box::pin(unusable_schemas::find(admin)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -139,6 +143,10 @@ impl Examination {
         validation::examine(
             &mut findings,
             self.deleted_subjects.as_deref().unwrap_or_default(),
+        );
+        unusable_schemas::examine(
+            &mut findings,
+            self.unusable_schemas.as_deref().unwrap_or_default(),
         );
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
@@ -195,6 +203,7 @@ impl Examination {
             ("services", survey.services.as_ref().err()),
             ("recoveries", survey.recoveries.as_ref().err()),
             ("subjects", self.deleted_subjects.as_ref().err()),
+            ("validated schemas", self.unusable_schemas.as_ref().err()),
             (
                 "quotas",
                 self.quota.as_ref().and_then(|quota| quota.as_ref().err()),

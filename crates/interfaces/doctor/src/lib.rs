@@ -22,6 +22,7 @@ mod takeover;
 mod topics;
 mod transactions;
 mod unmatched_rules;
+mod unusable_schemas;
 mod validation;
 mod visibility;
 mod work;

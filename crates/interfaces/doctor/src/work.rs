@@ -311,6 +311,11 @@ fn examine_connector(findings: &mut Findings, connector: &ConnectorDescription) 
             format!("is {} behind its database", roughly(state.lag)),
             diagnose,
         ),
+        Some(state) if state.phase == ConnectorPhase::Streaming && !state.detail.is_empty() => (
+            "connector-warns",
+            format!("runs with a warning: {}", state.detail),
+            diagnose,
+        ),
         Some(_) => return,
     };
     findings

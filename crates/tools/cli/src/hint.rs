@@ -120,7 +120,7 @@ pub(crate) const fn of(code: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::SchemaIncompatible => Some(
             "`schema check TOPIC --file FILE` tests a schema without changing the topic; the topic \
-             setting schema_compatibility defines the allowed changes",
+             setting schema_compatibility defines the allowed changes. For a subject, use `subject check`",
         ),
         ErrorCode::SchemaRequired => Some("`schema create TOPIC --file FILE` creates a schema"),
         ErrorCode::ShuttingDown => Some("try again: another node will take over"),

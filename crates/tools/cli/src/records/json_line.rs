@@ -40,6 +40,8 @@ pub(super) struct JsonLine<'a> {
     /// `consume --decode` prints these. With an id, a string or `null` is a JSON value like any other.
     key_schema_id: Option<u32>,
     value_schema_id: Option<u32>,
+    #[serde(rename = "value_message_type")]
+    _value_message_type: Option<String>,
     #[serde(rename = "key_decode_error")]
     _key_decode_error: Option<String>,
     #[serde(rename = "value_decode_error")]

@@ -127,12 +127,10 @@ impl Capture {
                     .await?;
             }
             Message::Insert { relation, new } => {
-                self.status.counts().inserts += 1;
                 self.on_change(relation, lsn, ChangeKind::Insert { new: &new })
                     .await?;
             }
             Message::Update { relation, old, new } => {
-                self.status.counts().updates += 1;
                 let kind = ChangeKind::Update {
                     old: old.as_ref(),
                     new: &new,
@@ -140,7 +138,6 @@ impl Capture {
                 self.on_change(relation, lsn, kind).await?;
             }
             Message::Delete { relation, old } => {
-                self.status.counts().deletes += 1;
                 self.on_change(relation, lsn, ChangeKind::Delete { old: &old })
                     .await?;
             }
@@ -210,6 +207,15 @@ impl Capture {
         kind: ChangeKind<'_>,
     ) -> Result<(), CaptureError> {
         let counted = self.stream.count_change(relation, lsn)?;
+        if counted.is_some() {
+            let counts = self.status.counts();
+            match kind {
+                ChangeKind::Insert { .. } => counts.inserts += 1,
+                ChangeKind::Update { .. } => counts.updates += 1,
+                ChangeKind::Delete { .. } => counts.deletes += 1,
+                _ => {}
+            }
+        }
         let routed = counted.as_ref().filter(|_| self.captures_changes());
         let routed = routed.map(|counted| &**counted.captured.table());
         let commit = self.stream.position();

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_types::capture_headers::{NULL_HEADER, UNCHANGED_HEADER, list_entry};
+
 use crate::change::Table;
 use crate::event::Event;
 
 /// Names a column whose value the event does not have completely.
 const ALTERED_HEADER: &str = "__flotilla.altered";
-/// Lists the columns whose large values have not changed, and which PostgreSQL has therefore not sent.
-pub(crate) const UNCHANGED_HEADER: &str = "__flotilla.unchanged";
-/// Lists the columns that are NULL, and for which the event has their defaults.
-pub(crate) const NULL_HEADER: &str = "__flotilla.null";
 /// The columns with the same loss are listed up to this number.
 const LISTED_MAX: usize = 5;
 
@@ -89,11 +87,6 @@ impl Losses {
     }
 }
 
-/// The name of a column in a header that has several, separated by commas.
-pub(crate) fn list_entry(column: &str) -> String {
-    column.replace('%', "%25").replace(',', "%2C")
-}
-
 /// A row can have more such columns than a record or a web server takes headers.
 fn add_to_list(event: &mut Event, header: &str, column: &str) {
     let entry = list_entry(column);
@@ -118,7 +111,7 @@ impl Loss {
             Self::NullAsDefault => format!(
                 "NULL in {columns} becomes the default of the column, and only the header {NULL_HEADER} says so: set \
                  value.converter.replace.null.with.default=false (for Avro, or ignore.default.for.nullables=true), and the same \
-                 for each transformation"
+                 for each transformation of Kafka Connect"
             ),
             Self::TimeOutOfRange => format!(
                 "{columns} had a time whose number does not fit into 64 bits: set time.precision.mode=isostring"

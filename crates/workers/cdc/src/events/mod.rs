@@ -39,7 +39,7 @@ use flotilla_transforms::AvroSchemas;
 pub(crate) use self::debezium::{AvroParts, CONTEXT_HEADERS};
 use self::debezium::{DebeziumForm, Schemas, heartbeat_event, message_event, transaction_event};
 use self::kbroker::KbrokerForm;
-pub(crate) use self::loss::{Losses, NULL_HEADER, UNCHANGED_HEADER, list_entry};
+pub(crate) use self::loss::Losses;
 pub(crate) use self::outbox_columns::OutboxColumns;
 pub(crate) use self::shown_row::shown_row;
 pub(crate) use self::table_cache::{configured_key, key_columns};

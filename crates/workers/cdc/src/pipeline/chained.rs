@@ -5,11 +5,12 @@ use flotilla_cdc_config::{
 };
 use flotilla_client::TopicName;
 use flotilla_transforms::{Encoding, Encodings, Handover, Record, TransformError, Transformer};
+use flotilla_types::capture_headers::NULL_HEADER;
 
 use super::nulls::chain_replaces_null;
 use crate::change::{Origin, Table};
 use crate::event::{Event, EventError};
-use crate::events::{AvroParts, CONTEXT_HEADERS, NULL_HEADER};
+use crate::events::{AvroParts, CONTEXT_HEADERS};
 
 pub(super) struct Chained {
     transformer: Transformer,

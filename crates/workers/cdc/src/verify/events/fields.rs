@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
 use flotilla_json::unquoted;
+use flotilla_types::capture_headers::list_entry;
 
 use super::json::members;
-use crate::events::list_entry;
 
 /// In place of a checksum: the event does not have the field.
 pub(crate) const ABSENT: u32 = 0;

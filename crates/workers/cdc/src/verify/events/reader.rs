@@ -2,11 +2,11 @@
 
 use flotilla_client::ConsumerRecord;
 use flotilla_postgres::Lsn;
+use flotilla_types::capture_headers::{NULL_HEADER, UNCHANGED_HEADER, list_entries};
 
 use super::fields::Fields;
 use super::json::{before, is_object, member, members, payload};
 use crate::event::Event;
-use crate::events::{NULL_HEADER, UNCHANGED_HEADER};
 
 /// The fields of `source` that are the same in all events of a table, and differ between tables and between connectors.
 const SOURCE_NAMES: [&[u8]; 5] = [b"connector", b"name", b"db", b"schema", b"table"];
@@ -134,7 +134,7 @@ impl EventReader {
         if matches!(reading.meaning, Meaning::Row { .. }) {
             for header in &record.headers {
                 let list = header.value.as_deref().unwrap_or_default();
-                for column in list.split(|byte| *byte == b',') {
+                for column in list_entries(list) {
                     match header.key.as_str() {
                         UNCHANGED_HEADER => self.fields.mark_not_sent(column, checksums),
                         NULL_HEADER if self.accepts_defaults => {

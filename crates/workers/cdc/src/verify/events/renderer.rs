@@ -10,13 +10,13 @@ use flotilla_cdc_config::{ConnectorSettings, EventFormat, Operation};
 use flotilla_json::unquoted;
 use flotilla_postgres::pgoutput::OldRow;
 use flotilla_postgres::{Lsn, Row, Value};
+use flotilla_types::capture_headers::NULL_HEADER;
 
 use super::fields::written;
 use super::json::{is_object, member, members, payload, replaced};
 use super::reader::{EventReader, Meaning};
 use crate::change::{Change, ChangeKind, CopyPlace, Origin, Table};
 use crate::event::Event;
-use crate::events::NULL_HEADER;
 use crate::pipeline::{KeyLayout, Layout, Pipeline, RowLayout, keeping_nulls, replaces_null};
 
 /// How transformations mark the row of a delete.
