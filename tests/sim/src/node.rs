@@ -288,7 +288,6 @@ impl Node {
             birth_patience_ms: 1_000,
             image_entries: 30,
             // Groups must become idle in the short pauses of a run.
-            stay_active_ms: 500,
             ..RaftConfig::default()
         };
         let machine = Arc::clone(&self.machine);

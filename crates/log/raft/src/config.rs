@@ -8,7 +8,7 @@ const NEVER_MS: u64 = 10 * 365 * 24 * 3_600_000;
 /// Configuration of the Raft groups of one node. All nodes of a cluster should have the same values.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
-    /// Interval between the heartbeats of a leader. Milliseconds; default 150.
+    /// Interval between the pings of a node, and between the checks whether a group needs a heartbeat. Milliseconds; default 150.
     pub heartbeat_ms: u64,
     /// How long a replica that knows no leader waits for one before it stands for election. Milliseconds; default 450.
     pub election_min_ms: u64,
@@ -32,9 +32,6 @@ pub struct RaftConfig {
     /// How long a group must have no activity before its timers are stopped. Milliseconds; default 250. `None`
     /// keeps all timers running.
     pub quiesce_after_ms: Option<u64>,
-    /// A limited number of partitions that are written again within this time stay active for this long after each write.
-    /// Milliseconds; default 5,000.
-    pub stay_active_ms: u64,
     /// Maximum rate, for all groups together, at which this node reads entries from disk and sends them to
     /// followers that catch up. While the node is overloaded, the rate falls to as little as a sixth. It is never
     /// less than twice the rate at which the node receives new data. Bytes per second; 0 means no limit; default
@@ -56,7 +53,6 @@ impl Default for RaftConfig {
             save_interval_ms: 1_000,
             image_entries: 1_000,
             quiesce_after_ms: Some(250),
-            stay_active_ms: 5_000,
             catch_up_bytes_per_second: 32 << 20,
             deduplication_memory_bytes: 2 << 30,
         }
@@ -79,6 +75,13 @@ impl RaftConfig {
     /// Interval between pings to another node.
     pub(crate) fn ping_interval(&self) -> Duration {
         Duration::from_millis(self.heartbeat_ms)
+    }
+
+    /// A leader that a majority has answered within this time sends no heartbeat. A group that is rarely written becomes idle first.
+    pub(crate) fn heartbeat_pause(&self) -> Duration {
+        // The next check must come well within the lease.
+        let spare = self.silence_timeout().saturating_sub(self.ping_interval());
+        (2 * self.ping_interval()).min(spare / 2)
     }
 
     /// How long a node may take to respond to a ping before the followers of the groups that it leads start to check

@@ -257,8 +257,8 @@ impl Group {
         term: Term,
         on_outcome: impl FnOnce(Result<Reply, ProposeError>) + Send + 'static,
     ) {
-        self.wake_for_proposal().await;
-        if !self.has_lease() {
+        self.wake_for_command(term).await;
+        if !self.may_propose(term) {
             let unsettled = ProposeError::Unsettled { group: self.id };
             return on_outcome(self.require_leading().and(Err(unsettled)));
         }

@@ -15,12 +15,14 @@
 //! which candidate.
 //!
 //! An idle replica with a reachable leader vetoes other candidates, although it gets no heartbeats. The leader of an idle group
-//! proposes nothing until a majority has renewed its lease.
+//! proposes at once if a majority has answered its pings ever since they agreed to its last claim. Otherwise it may have been
+//! replaced, and waits for a round of heartbeats: a refusal is definite, while a lost proposal has an unknown outcome. Pings never
+//! count for a commit or a read.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use flotilla_types::{NodeId, RaftGroupId};
+use flotilla_types::{NodeId, RaftGroupId, Term};
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
@@ -188,6 +190,24 @@ impl Group {
         if self.is_quiet() {
             self.wake_as_leader().await;
         }
+    }
+
+    /// Like [`wake_for_proposal`](Self::wake_for_proposal), but without a round trip if the pings vouch for this leader.
+    pub(super) async fn wake_for_command(&self, term: Term) {
+        self.quiescence.proposals.fetch_add(1, Ordering::SeqCst);
+        if !self.is_quiet() {
+            return;
+        }
+        let claimed_at = *self.quiescence.confirmed_at.lock();
+        let is_vouched = claimed_at.elapsed() < UNCONFIRMED_MAX / 2
+            && self.is_majority(|voter| self.timing.is_steady_since(voter, claimed_at));
+        if !is_vouched {
+            return self.wake_as_leader().await;
+        }
+        // Before the group is active, because the next proposal does not come here.
+        self.tenure.note_vouched(term);
+        self.expect_confirmation();
+        self.wake();
     }
 
     /// Makes an idle follower continue as if it had last heard of its leader `silence` ago.

@@ -14,7 +14,6 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 async fn start() -> Cluster {
     let config = RaftConfig {
         quiesce_after_ms: Some(100),
-        stay_active_ms: 0,
         ..RaftConfig::default()
     };
     Cluster::start_with(3, config).await

@@ -34,6 +34,8 @@ pub(crate) struct Tenure {
 struct Times {
     /// The last heartbeat that was due after all earlier ones had been answered, and its term.
     asked: Option<(Term, Instant)>,
+    /// When pings last stood in for the responses that an idle group does not have, and in which term.
+    vouched: Option<(Term, Instant)>,
     /// The last term in which a transfer began, and when.
     handover: Option<(Term, Instant)>,
     /// The number of recent resignations for lack of progress, and the time of the last.
@@ -48,6 +50,10 @@ impl Tenure {
     /// Records that a majority has confirmed the leader without a heartbeat.
     pub(super) fn note_confirmed(&self) {
         self.times.lock().asked = None;
+    }
+
+    pub(super) fn note_vouched(&self, term: Term) {
+        self.times.lock().vouched = Some((term, Instant::now()));
     }
 
     /// The factor for the timeouts after which a leader resigns.
@@ -86,6 +92,21 @@ impl Group {
         let usual = self.timing.config.silence_timeout();
         let is_recent = |age| age < usual || age < self.lease();
         self.confirmed_before().is_some_and(is_recent) || self.is_only_voter()
+    }
+
+    /// Whether this leader has a lease, or has just been idle and awaits its first responses.
+    pub(super) fn may_propose(&self, term: Term) -> bool {
+        let is_vouched = || {
+            let vouched = self.tenure.times.lock().vouched;
+            vouched.is_some_and(|(vouched, at)| vouched == term && at.elapsed() < self.lease())
+        };
+        self.has_lease() || is_vouched()
+    }
+
+    /// Whether a majority has responded so recently that the followers need no heartbeat.
+    pub(crate) fn was_just_confirmed(&self) -> bool {
+        let pause = self.timing.config.heartbeat_pause();
+        self.confirmed_before().is_some_and(|age| age < pause)
     }
 
     /// For how long a heartbeat has been waiting for a majority. Zero if none was sent: under load they may be rare.

@@ -32,6 +32,8 @@ struct RoundTrip {
     window: (Instant, Duration),
     estimate: Duration,
     measured_at: Instant,
+    /// Since when the peer has never been silent for long enough to replace a leader on this node.
+    steady_since: Instant,
 }
 
 impl Timing {
@@ -53,7 +55,11 @@ impl Timing {
             window: (now, sample),
             estimate: Duration::ZERO,
             measured_at: now,
+            steady_since: now,
         });
+        if now - known.measured_at >= self.config.silence_timeout() {
+            known.steady_since = now;
+        }
         let (begun_at, shortest) = known.window;
         let shortest = shortest.min(sample);
         known.measured_at = now;
@@ -65,6 +71,15 @@ impl Timing {
         let decayed = known.estimate.mul_f64(0.5_f64.powf(half_lives));
         known.estimate = decayed.max(shortest);
         known.window = (now, sample);
+    }
+
+    /// Whether a peer responds to pings, and has done so without a pause since that time.
+    pub(crate) fn is_steady_since(&self, peer: NodeId, time: Instant) -> bool {
+        let round_trips = self.round_trips.lock();
+        round_trips.get(&peer).is_some_and(|known| {
+            known.steady_since <= time
+                && known.measured_at.elapsed() < self.config.silence_timeout() / 2
+        })
     }
 
     /// The round trip to a peer. Zero if it does not respond.

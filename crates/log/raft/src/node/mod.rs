@@ -16,7 +16,6 @@ mod probes;
 mod progress_watch;
 mod quiesce;
 mod rebuild;
-mod recent_writes;
 mod replacement;
 mod replication;
 mod round_clock;
@@ -24,6 +23,7 @@ mod storage_conditions;
 mod storage_layout;
 mod timer;
 mod timers;
+mod vacancy;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;

@@ -9,9 +9,7 @@ use futures::StreamExt;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::RaftNode;
-use super::recent_writes::RecentWrites;
 use crate::group::{Group, QuietClaim, UNCONFIRMED_MAX};
-use crate::replica::Replica;
 
 /// Interval at which a node checks its groups.
 const ROUND: Duration = Duration::from_millis(250);
@@ -27,22 +25,18 @@ const WAKING_MAX: usize = 64;
 impl RaftNode {
     pub(super) fn start_quiescing(self: &Arc<Self>) {
         if let Some(idle_timeout) = self.config.quiesce_after() {
-            let recent_writes =
-                RecentWrites::new(Duration::from_millis(self.config.stay_active_ms));
-            let quiescing = run(Arc::downgrade(self), idle_timeout, recent_writes);
-            self.spawn(quiescing);
+            self.spawn(run(Arc::downgrade(self), idle_timeout));
         }
     }
 }
 
 /// Runs until the node is dropped.
-async fn run(node: Weak<RaftNode>, idle_timeout: Duration, recent_writes: RecentWrites) {
+async fn run(node: Weak<RaftNode>, idle_timeout: Duration) {
     let mut rounds = interval(ROUND);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut watch = Watch {
         idle_timeout,
         idle_since: BTreeMap::new(),
-        recent_writes,
         claimed_at: Instant::now(),
         settled_with: None,
     };
@@ -58,7 +52,6 @@ struct Watch {
     idle_timeout: Duration,
     /// The last entry of each idle group that this node leads, and the time since which it has been the last.
     idle_since: BTreeMap<RaftGroupId, (u64, Instant)>,
-    recent_writes: RecentWrites,
     /// When the claims of all idle groups were last repeated.
     claimed_at: Instant,
     /// The reachable peers of the last round, if it left nothing to do for idle groups. While they are the same, only the rounds
@@ -82,7 +75,6 @@ impl Watch {
             self.claimed_at = Instant::now();
             let groups = &node.groups;
             self.idle_since.retain(|id, _| groups.get(*id).is_some());
-            self.recent_writes.retain(|id| groups.get(id).is_some());
         }
         let reachable = node.responsive_peers();
         let examines_idle = claims_anew || self.settled_with.as_ref() != Some(&reachable);
@@ -92,7 +84,6 @@ impl Watch {
         {
             return;
         }
-        let now = Instant::now();
         let mut pending = Vec::new();
         let mut waking = Vec::new();
         for replica in node
@@ -104,8 +95,6 @@ impl Watch {
                 continue;
             }
             let proposals = group.proposals();
-            let stays_active = matches!(replica, Replica::Partition(_))
-                && self.recent_writes.observe(group.id, proposals, now);
             let Some((claim, followers)) = group.quiet_claim(&reachable) else {
                 self.idle_since.remove(&group.id);
                 if group.is_quiet() {
@@ -123,7 +112,7 @@ impl Watch {
             let is_due = if group.is_quiet() {
                 claims_anew
             } else {
-                self.has_been_idle(&claim) && !stays_active
+                self.has_been_idle(&claim)
             };
             if is_due {
                 pending.push(Pending {

@@ -1,4 +1,5 @@
-//! The timer of one active replica. It determines whether the replica needs a heartbeat or a campaign.
+//! The timer of one active replica. It determines whether the replica needs a heartbeat or a campaign. The rules for a replica that
+//! does not lead are in [`vacancy`](super::vacancy).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use super::RaftNode;
 use super::campaign::{CampaignOutcome, Failures, can_win};
 use super::progress_watch::ProgressWatch;
 use super::round_clock::RoundClock;
+use super::vacancy::{Contact, Patience, Vacancy};
 use crate::config::RaftConfig;
 use crate::group::Group;
 
@@ -29,12 +31,9 @@ pub(super) struct Timer {
     proposals: u64,
     /// The last leadership of this node, until its requests have been answered.
     leadership: Option<ProgressWatch>,
-    /// When the timer first found the replica without a leader, or when the node has caught up after a pause.
-    leaderless_since: Option<Instant>,
     /// The term at the last check.
     epoch: Option<LeaderEpoch>,
-    failures: Failures,
-    retry_at: Option<Instant>,
+    vacancy: Vacancy,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,10 +89,8 @@ impl Timer {
             served_at: None,
             proposals: 0,
             leadership: None,
-            leaderless_since: None,
             epoch: None,
-            failures: Failures::default(),
-            retry_at: None,
+            vacancy: Vacancy::default(),
         }
     }
 
@@ -113,7 +110,7 @@ impl Timer {
         match self.campaign_due(group, round) {
             Some(due) if due > round.now => self.check_at = self.check_at.min(due),
             Some(_) => {
-                let since = self.leaderless_since.unwrap_or(round.now);
+                let since = self.vacancy.since().unwrap_or(round.now);
                 let was_idle = group.election.heard_at() + 2 * group.lease() < since;
                 self.need = Need::Campaign { was_idle };
             }
@@ -133,19 +130,19 @@ impl Timer {
     pub(super) fn begin_campaign(&mut self) -> Failures {
         self.need = Need::Campaigning;
         self.served_at = Some(Instant::now());
-        self.failures
+        self.vacancy.failures()
     }
 
     pub(super) fn end_campaign(&mut self, outcome: CampaignOutcome, config: &RaftConfig) {
         let now = Instant::now();
-        self.failures.note(outcome);
+        self.vacancy
+            .note_campaign(outcome, now, config.ping_interval());
         self.need = Need::Nothing;
         self.check_at = now;
-        self.retry_at = Some(now + config.ping_interval() * self.failures.pause());
     }
 
     fn check_leader(&mut self, group: &Group, term: Term, round: &Round) {
-        self.note_leader();
+        self.vacancy.note_leader();
         self.leadership.take_if(|watch| watch.term != term);
         let watch = self
             .leadership
@@ -159,17 +156,17 @@ impl Timer {
         // A leader refuses proposals when its lease has expired.
         let has_proposals =
             std::mem::replace(&mut self.proposals, group.proposals()) != self.proposals;
-        if has_proposals || group.id == RaftGroupId::METADATA {
+        if group.id == RaftGroupId::METADATA {
+            return self.send_heartbeat(group);
+        }
+        if group.was_just_confirmed() {
+            return;
+        }
+        if has_proposals {
             self.send_heartbeat(group);
         } else {
             self.need = Need::Heartbeat;
         }
-    }
-
-    fn note_leader(&mut self) {
-        self.leaderless_since = None;
-        self.failures = Failures::default();
-        self.retry_at = None;
     }
 
     /// When a replica that does not lead may need a campaign. `None` if it cannot win.
@@ -177,15 +174,16 @@ impl Timer {
         let epoch = Some(group.leadership().epoch);
         let is_new_term = std::mem::replace(&mut self.epoch, epoch) != epoch;
         // Openraft also starts elections: for a new group, and after a transfer.
-        if is_new_term && group.is_candidate() && self.retry_at.is_none() {
+        if is_new_term && group.is_candidate() && !self.vacancy.has_campaigned() {
             group.postpone_candidacy(group.lease());
         }
         let is_needed = group.election.take_need();
-        let lost_at = leader_lost_at(group, round);
+        let lost_at = contact(group, round).lost_at(patience(group, round));
         if lost_at > round.now && !is_needed {
-            self.leaderless_since = None;
             if group.leadership().leader.is_some() {
-                self.note_leader();
+                self.vacancy.note_leader();
+            } else {
+                self.vacancy.note_election();
             }
             return Some(lost_at);
         }
@@ -197,36 +195,47 @@ impl Timer {
         } else {
             round.now.max(round.caught_up_at)
         };
-        // Further pauses do not move this time, so a starved node still stands.
-        let since = *self.leaderless_since.get_or_insert(noticed_at);
+        let since = self.vacancy.begin(noticed_at);
         let turn = if is_needed {
             round.now
         } else {
             since + group.timing.config.ping_interval() * rank(group, round)
         };
-        Some(turn).max(self.retry_at).max(group.postponed_until())
+        Some(turn)
+            .max(self.vacancy.retry_at())
+            .max(group.postponed_until())
     }
 }
 
-/// When the replica gives up waiting for a leader, unless it hears of one before.
-fn leader_lost_at(group: &Group, round: &Round) -> Instant {
+fn contact(group: &Group, round: &Round) -> Contact {
     let heard_at = group.election.heard_at();
     let leader = match group.leadership().leader {
-        None if group.is_only_voter() => return round.now,
-        None => return heard_at + Duration::from_millis(group.timing.config.election_min_ms),
-        Some(_) if group.is_vacated() => return round.now,
-        Some(_) if Defect::KeepStarvedLeader.is_planted() => return round.now + group.lease(),
+        None if group.is_only_voter() => return Contact::Vacant { since: round.now },
+        None => return Contact::NoLeader { heard_at },
+        Some(_) if group.is_vacated() => return Contact::Vacant { since: round.now },
+        Some(_) if Defect::KeepStarvedLeader.is_planted() => {
+            return Contact::Silent { since: round.now };
+        }
         Some(leader) => leader,
     };
     if round.is_running(leader) && group.id != RaftGroupId::METADATA {
-        return heard_at + group.lease() + round.grace;
+        return Contact::NodeResponds { heard_at };
     }
     // A leader is of no use to the clients of this node if only its own connections work.
-    let contact_at = match round.reached_at.get(&leader) {
+    let since = match round.reached_at.get(&leader) {
         Some(reached_at) if !Defect::FollowUnreachable.is_planted() => heard_at.min(*reached_at),
         _ => heard_at,
     };
-    contact_at + group.lease()
+    Contact::Silent { since }
+}
+
+fn patience(group: &Group, round: &Round) -> Patience {
+    let config = &group.timing.config;
+    Patience {
+        election: Duration::from_millis(config.election_min_ms),
+        lease: group.lease(),
+        grace: config.heartbeat_pause() + round.grace,
+    }
 }
 
 /// The position of this replica among the candidates. It depends on the group, so that the new leaders are distributed.

@@ -28,8 +28,9 @@ const WINDOW_REQUESTS: usize = 8;
 const WINDOW_BYTES: usize = 4 << 20;
 /// A request gets the time to pass a link of this speed. After a timeout, its copy would only queue behind it.
 const SLOW_LINK_BYTES_PER_MS: usize = 50;
-/// A commit position is held back for at least this long, and at most twice as long. Milliseconds.
-const HOLD_MS: u64 = 10;
+/// A commit position is held back for at least this long, and at most twice as long, which is less than a group needs to become
+/// idle. Milliseconds.
+const HOLD_MS: u64 = 100;
 /// The ID of the next run of appends on this node.
 static NEXT_APPEND_STREAM: AtomicU64 = AtomicU64::new(1);
 

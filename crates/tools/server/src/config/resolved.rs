@@ -413,7 +413,6 @@ fn raft(checked: &Checked, memory: &MemoryConfig) -> Result<RaftConfig, ConfigEr
         image_entries: checked.get(&settings::RAFT_IMAGE_ENTRIES),
         quiesce_after_ms: checked.get(&settings::RAFT_QUIESCE_AFTER_MS),
         deduplication_memory_bytes: to_usize(memory.deduplication_bytes),
-        stay_active_ms: RaftConfig::default().stay_active_ms,
         catch_up_bytes_per_second: checked.get(&settings::RAFT_CATCH_UP_BYTES_PER_SECOND),
     })
 }

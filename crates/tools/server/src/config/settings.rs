@@ -223,7 +223,8 @@ settings! {
 
     RAFT_HEARTBEAT_MS: Number = Number::milliseconds(10, HOUR_MS), "raft.heartbeat_ms",
         default Some(&"150"),
-        "Interval between heartbeats of a leader. All nodes of a cluster should have the same raft settings.";
+        "Interval between the pings of a node, and the shortest one between the heartbeats of a leader. All nodes of a cluster \
+         should have the same raft settings.";
     RAFT_ELECTION_MIN_MS: Number = Number::milliseconds(20, HOUR_MS), "raft.election_min_ms",
         default Some(&"450"),
         "Time for which a replica that knows no leader waits for one before it stands for election. It must be greater than raft.heartbeat_ms.";
@@ -251,8 +252,7 @@ settings! {
     RAFT_QUIESCE_AFTER_MS: NumberOrOff = NumberOrOff(Number::milliseconds(100, HOUR_MS)),
         "raft.quiesce_after_ms", default Some(&"250"),
         "Time without activity after which a Raft group becomes idle. The timers and heartbeats of an idle group \
-         stop, so it uses almost no CPU time. On each node, up to 32 partitions that are written repeatedly stay active \
-         for at least 5 seconds after a write. \"off\" keeps all groups active.";
+         stop, so it uses almost no CPU time. \"off\" keeps all groups active.";
 
     RAFT_CATCH_UP_BYTES_PER_SECOND: Number = Number::bytes(0, TIB),
         "raft.catch_up_bytes_per_second", default Some(&"33554432"),
