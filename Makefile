@@ -404,6 +404,11 @@ test-deployment: dev ## Test the harness of the reference deployment (needs root
 	@.ci/deps iproute2
 	@FLOTILLA_BIN=$(BINARY) python3 -B -m unittest --quiet tests.deployment.deployment_test
 
+.PHONY: test-round-trips
+test-round-trips: dev chaos-librdkafka ## Count the round trips of requests on the reference deployment, in two minutes (needs root)
+	@.ci/deps iproute2
+	@FLOTILLA_BIN=$(BINARY) $(CACHE)/chaos-kafka/bin/python -B -m unittest --quiet tests.round_trips.kafka_test tests.round_trips.http_test
+
 .PHONY: test-soak-verdict
 test-soak-verdict: ## Test that `make soak` fails on slopes and lost records
 	@python3 -B -m unittest --quiet tests.soak.verdict_test

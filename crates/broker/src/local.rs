@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_local::{Appending, LeaderPins, LocalBroker, PartitionReader, ReadTarget};
 use flotilla_protocol::ApiError;
-use flotilla_types::{Principal, RaftGroupId, Timestamp};
+use flotilla_types::{NodeId, Principal, RaftGroupId, Timestamp};
 use futures::future::BoxFuture;
 
 use crate::api::Api;
@@ -34,6 +34,15 @@ impl LocalBroker for LocalInterface {
 
     fn is_superseded(&self) -> bool {
         self.api.node.is_superseded()
+    }
+
+    fn coordinator_leader(&self, name: &str) -> Option<NodeId> {
+        let node = &self.api.node;
+        let state = node.state();
+        let placed = state.coordinator_of(name)?;
+        let replica = node.raft.coordinator(placed.raft_group);
+        let leader = replica.and_then(|replica| replica.leadership().leader);
+        Some(leader.unwrap_or_else(|| placed.preferred_leader()))
     }
 
     fn open_reader(

@@ -11,7 +11,7 @@ mod queues;
 mod read;
 
 use flotilla_protocol::ApiError;
-use flotilla_types::{Principal, Timestamp};
+use flotilla_types::{NodeId, Principal, Timestamp};
 use futures::future::BoxFuture;
 
 pub use append::{
@@ -36,6 +36,11 @@ pub trait LocalBroker: Send + Sync + 'static {
     /// Whether the cluster is a standby, hands over to one, or is retired. The default is for a broker without an archive.
     fn is_superseded(&self) -> bool {
         false
+    }
+
+    /// The node that probably leads the coordinator of a group or a transactional id. The default is for a single node.
+    fn coordinator_leader(&self, _name: &str) -> Option<NodeId> {
+        None
     }
 
     /// The default is for a broker that transfers no leadership.

@@ -15,6 +15,7 @@ use super::topic_access::hidden;
 use crate::core::audit::Change;
 use crate::core::call::{Access, Audit, Call, CoordinatorCall, ToCoordinator};
 use crate::core::errors;
+use crate::core::node::Node;
 use crate::core::origin::Origin;
 
 impl Call for v1::GetCommittedOffsetsRequest {
@@ -47,29 +48,36 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
         group: GroupId,
         origin: &Origin,
     ) -> Result<Self::Response, ApiError> {
-        let node = &service.node;
-        let metadata = node.state();
-        let offsets = look(coordinator, &group, |group| {
-            knows_committed_topics(&metadata, group).then(|| offset_messages(&metadata, group))
-        })?;
-        // A member that misses a committed offset would read the whole partition again.
-        let mut offsets = offsets.ok_or_else(errors::metadata_lags)?;
-        if !self.topics.is_empty() {
-            let topics: BTreeSet<_> = self.topics.iter().collect();
-            offsets.retain(|offset| topics.contains(&offset.topic));
-        }
-        let topics = offsets
-            .iter()
-            .map(|offset| &offset.topic)
-            .chain(&self.topics);
-        let topics = topics.cloned().collect();
-        let hidden = hidden(node, origin, topics).await;
-        for topic in self.topics.iter().filter(|topic| hidden.contains(*topic)) {
-            node.allow(origin, AccessAction::Describe, Resource::Topic(topic))?;
-        }
-        offsets.retain(|offset| !hidden.contains(&offset.topic));
-        Ok(v1::GetCommittedOffsetsResponse { offsets })
+        committed_offsets(&service.node, coordinator, &group, &self.topics, origin).await
     }
+}
+
+/// The offsets of the `wanted` topics. If there are none, those of all topics that the caller may describe.
+pub(crate) async fn committed_offsets(
+    node: &Node,
+    coordinator: &Coordinator,
+    group: &GroupId,
+    wanted: &[String],
+    origin: &Origin,
+) -> Result<v1::GetCommittedOffsetsResponse, ApiError> {
+    let metadata = node.state();
+    let offsets = look(coordinator, group, |group| {
+        knows_committed_topics(&metadata, group).then(|| offset_messages(&metadata, group))
+    })?;
+    // A member that misses a committed offset would read the whole partition again.
+    let mut offsets = offsets.ok_or_else(errors::metadata_lags)?;
+    if !wanted.is_empty() {
+        let topics: BTreeSet<_> = wanted.iter().collect();
+        offsets.retain(|offset| topics.contains(&offset.topic));
+    }
+    let topics = offsets.iter().map(|offset| &offset.topic).chain(wanted);
+    let topics = topics.cloned().collect();
+    let hidden = hidden(node, origin, topics).await;
+    for topic in wanted.iter().filter(|topic| hidden.contains(*topic)) {
+        node.allow(origin, AccessAction::Describe, Resource::Topic(topic))?;
+    }
+    offsets.retain(|offset| !hidden.contains(&offset.topic));
+    Ok(v1::GetCommittedOffsetsResponse { offsets })
 }
 
 impl Call for v1::DescribeGroupRequest {

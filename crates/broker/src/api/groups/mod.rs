@@ -19,6 +19,7 @@ mod settle;
 mod topic_access;
 
 pub(crate) use commit::check_commits;
+pub(crate) use describe::committed_offsets;
 pub(crate) use inbox_members::{
     Standing, Standings, UNCHECKED, registry_here, service_of_inbox_group,
 };

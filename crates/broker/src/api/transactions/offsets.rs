@@ -3,21 +3,22 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::{Refusal, TransactionRefusal};
+use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::kafka::KafkaRejection;
 use flotilla_state::groups::transactions::{ParticipantCommand, ParticipantStep, StageRejection};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Group};
 use flotilla_state::transaction::TransactionNumber;
-use flotilla_types::{GroupId, PartitionId, ProducerId, TopicId};
+use flotilla_types::{ErrorCode, GroupId, PartitionId, ProducerId, TopicId};
 use futures::future::BoxFuture;
 
 use super::TransactionService;
 use super::service::{check_support, read_verdict};
 use super::subjects::{ByGroup, read_id};
+use crate::api::groups::committed_offsets;
 use crate::api::kafka_messages::{
     commit_change, partition_messages, read_claim, read_commit, refusal_message,
 };
@@ -300,7 +301,16 @@ impl CoordinatorCall for internal::ListPendingOffsetsRequest {
             partitions = partition_messages(&node.state(), &unstable);
             partitions.retain(|of| !is_hidden(of));
         }
-        Ok(internal::ListPendingOffsetsResponse { partitions })
+        let committed = match committed_offsets(node, coordinator, &group, &[], origin).await {
+            Err(error) if error.code == ErrorCode::UnknownGroup => {
+                v1::GetCommittedOffsetsResponse::default()
+            }
+            committed => committed?,
+        };
+        Ok(internal::ListPendingOffsetsResponse {
+            partitions,
+            committed: Some(committed),
+        })
     }
 }
 

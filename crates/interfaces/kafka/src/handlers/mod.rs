@@ -6,6 +6,7 @@ mod admin;
 mod api_versions;
 mod authorized;
 mod cluster;
+mod concurrent;
 mod configs;
 mod each_topic;
 mod fetch;

@@ -7,6 +7,7 @@ use flotilla_client::{
     TopicName,
 };
 
+use super::concurrent::{LARGE_PARTS_MAX, SMALL_PARTS_MAX, each_partition};
 use super::fetch::READ_COMMITTED;
 use super::repeats::merged_distinct;
 use super::{Call, Handled};
@@ -55,22 +56,25 @@ pub(super) async fn list(
     if version >= 2 {
         response.throttle_time();
     }
-    let mut found = Vec::with_capacity(topics.len());
-    for (name, partitions) in merged_distinct(topics) {
-        let (mut offsets, mut seen) = (Vec::with_capacity(partitions.len()), HashSet::new());
-        for (index, timestamp) in partitions {
-            // As in Kafka, a request has one timestamp for a partition. Each one can take a search.
-            let found = match seen.insert(index) {
-                true => look_up(client, &name, index, timestamp).await,
-                false => Err(KafkaError::INVALID_REQUEST),
-            };
-            offsets.push((index, found));
-        }
-        found.push((name, offsets));
-    }
-    response.array(found, |response, (name, offsets)| {
-        response.string(&name);
-        response.array(offsets, |response, (index, found)| {
+    let searches = |(_, timestamp): &(i32, i64)| *timestamp >= 0 || *timestamp == MAX_TIMESTAMP;
+    let running_max = if topics
+        .iter()
+        .flat_map(|(_, partitions)| partitions)
+        .any(searches)
+    {
+        LARGE_PARTS_MAX
+    } else {
+        SMALL_PARTS_MAX
+    };
+    let topics = merged_distinct(topics).into_iter();
+    let topics =
+        Vec::from_iter(topics.map(|(name, partitions)| (name, refuse_repeats(partitions))));
+    let found = each_partition(&topics, running_max, |name, &(index, timestamp)| {
+        Box::pin(async move { look_up(client, name, index, timestamp?).await })
+    });
+    response.array(found.await, |response, (name, offsets)| {
+        response.string(name);
+        response.array(offsets, |response, (&(index, _), found)| {
             let (offset, timestamp) = found.unwrap_or((NONE, NONE));
             response.i32(index);
             response.i16(found.err().unwrap_or(KafkaError::NONE).0);
@@ -86,6 +90,19 @@ pub(super) async fn list(
     });
     response.end();
     Ok(())
+}
+
+/// As in Kafka, a request has one timestamp for a partition. Each one can take a search.
+fn refuse_repeats(partitions: Vec<(i32, i64)>) -> Vec<(i32, Result<i64, KafkaError>)> {
+    let mut indexes = HashSet::new();
+    let checked = partitions.into_iter().map(|(index, timestamp)| {
+        if indexes.insert(index) {
+            (index, Ok(timestamp))
+        } else {
+            (index, Err(KafkaError::INVALID_REQUEST))
+        }
+    });
+    checked.collect()
 }
 
 pub(super) fn place(name: &str, index: i32) -> Result<(TopicName, PartitionIndex), KafkaError> {
@@ -208,22 +225,14 @@ pub(super) async fn of_epochs(
     })?;
     // A client that has read beyond the end of a copy would conclude that the log was truncated.
     let client = &client.with_confirmed_reads().with_uncommitted_reads();
-    let mut found = Vec::with_capacity(topics.len());
-    for (name, partitions) in merged_distinct(topics) {
-        let mut ends = Vec::with_capacity(partitions.len());
-        for (index, epoch) in partitions {
-            ends.push((
-                index,
-                epoch,
-                end_of_epoch(client, &name, index, epoch).await,
-            ));
-        }
-        found.push((name, ends));
-    }
+    let topics = merged_distinct(topics);
+    let found = each_partition(&topics, SMALL_PARTS_MAX, |name, &(index, epoch)| {
+        Box::pin(end_of_epoch(client, name, index, epoch))
+    });
     response.throttle_time();
-    response.array(found, |response, (name, ends)| {
-        response.string(&name);
-        response.array(ends, |response, (index, epoch, found)| {
+    response.array(found.await, |response, (name, ends)| {
+        response.string(name);
+        response.array(ends, |response, (&(index, epoch), found)| {
             response.i16(found.err().unwrap_or(KafkaError::NONE).0);
             response.i32(index);
             response.i32(epoch);

@@ -4,6 +4,7 @@ use flotilla_client::{Client, Offset, TopicName};
 use flotilla_config::CleanupPolicy;
 
 use super::Handled;
+use super::concurrent::{SMALL_PARTS_MAX, each_partition};
 use super::offsets::place;
 use super::repeats::merged_distinct;
 use crate::codec::errors::KafkaError;
@@ -27,23 +28,27 @@ pub(super) async fn delete(
         request.end()?;
         Ok((name, partitions))
     })?;
-    let mut deleted = Vec::with_capacity(topics.len());
+    let mut checked = Vec::new();
     for (name, partitions) in merged_distinct(topics) {
-        let mut outcomes = Vec::with_capacity(partitions.len());
         let is_refused = only_compacts(client, &name).await;
-        for (index, before) in partitions {
-            let outcome = match is_refused {
-                true => Err(KafkaError::POLICY_VIOLATION),
-                false => delete_in(client, &name, index, before).await,
-            };
-            outcomes.push((index, outcome));
-        }
-        deleted.push((name, outcomes));
+        checked.push(((name, is_refused), partitions));
     }
+    let deleted = each_partition(
+        &checked,
+        SMALL_PARTS_MAX,
+        |(name, is_refused), &(index, before)| {
+            Box::pin(async move {
+                if *is_refused {
+                    return Err(KafkaError::POLICY_VIOLATION);
+                }
+                delete_in(client, name, index, before).await
+            })
+        },
+    );
     response.throttle_time();
-    response.array(deleted, |response, (name, outcomes)| {
-        response.string(&name);
-        response.array(outcomes, |response, (index, outcome)| {
+    response.array(deleted.await, |response, ((name, _), outcomes)| {
+        response.string(name);
+        response.array(outcomes, |response, (&(index, _), outcome)| {
             response.i32(index);
             response.i64(outcome.map_or(NONE, |start| start.get() as i64));
             response.i16(outcome.err().unwrap_or(KafkaError::NONE).0);

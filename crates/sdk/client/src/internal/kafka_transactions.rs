@@ -62,21 +62,20 @@ impl KafkaTransactions {
         Ok(self.call(&request).await?.producers)
     }
 
-    /// The partitions whose committed offsets an unfinished transaction may change. Call this before the offsets are
-    /// read. A cluster that does not support transactions has none.
-    pub async fn unstable_partitions(
+    /// The partitions whose committed offsets an unfinished transaction may change, and the committed offsets unless the node
+    /// is of an earlier release. A cluster that does not support transactions has none.
+    pub async fn pending_offsets(
         &self,
         group_id: &str,
-    ) -> Result<Vec<TopicPartitions>, ClientError> {
+    ) -> Result<ListPendingOffsetsResponse, ClientError> {
         let request = ListPendingOffsetsRequest {
             group_id: group_id.to_owned(),
         };
         match self.call(&request).await {
-            Ok(response) => Ok(response.partitions),
             Err(error) if error.reason() == Some(ErrorReason::TransactionsUnsupported) => {
-                Ok(Vec::new())
+                Ok(ListPendingOffsetsResponse::default())
             }
-            Err(error) => Err(error),
+            result => result,
         }
     }
 }

@@ -1,5 +1,7 @@
-//! FindCoordinator and ListGroups. Each group and transactional id is attributed to one of the running nodes, which spreads
-//! the connections. Clients ask all nodes for their groups and expect each group once.
+//! FindCoordinator and ListGroups. Any node serves any group, but only the leader of its coordinator does so without forwarding.
+//!
+//! Clients ask all nodes for their groups and expect each group once. Nodes can disagree about leaders, so a hash decides which one
+//! lists a group.
 
 use std::collections::HashSet;
 
@@ -43,7 +45,16 @@ pub(in crate::handlers) async fn find(
     let find = |key: &str| {
         let brokers = brokers.as_ref().map_err(ResponseError::clone)?;
         // Transactional ids are stored in the same form as group ids.
-        node_of(brokers, parse_group(key)?.as_str()).ok_or_else(unavailable)
+        let name = parse_group(key)?;
+        let leader = call
+            .session
+            .local
+            .coordinator_leader(name.as_str())
+            .map(number);
+        let leader = brokers.reachable().find(|broker| Some(broker.id) == leader);
+        leader
+            .or_else(|| node_of(brokers, name.as_str()))
+            .ok_or_else(unavailable)
     };
     let no_broker = Broker {
         rack: None,

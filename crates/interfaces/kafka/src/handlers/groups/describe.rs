@@ -11,6 +11,7 @@ use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 use crate::handlers::authorized::{Authorized, NOT_ASKED};
+use crate::handlers::concurrent::{self, LARGE_PARTS_MAX};
 use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
 use crate::handlers::{Call, Handled, share};
@@ -125,21 +126,21 @@ pub(in crate::handlers) async fn delete(
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
-    let mut deleted = Vec::new();
-    for id in distinct(request.array(Reader::string)?) {
-        let outcome = async {
-            match client.admin().delete_group(&parse_group(&id)?).await {
+    let ids = distinct(request.array(Reader::string)?);
+    let deleted = concurrent::each(&ids, LARGE_PARTS_MAX, |id| {
+        Box::pin(async move {
+            match client.admin().delete_group(&parse_group(id)?).await {
                 Err(error) if error.code() == ErrorCode::UnknownGroup => {
-                    share::delete_queues(client, &id, None).await.map(drop)
+                    share::delete_queues(client, id, None).await.map(drop)
                 }
                 deleted => deleted.map_err(group_error),
             }
-        };
-        deleted.push((outcome.await, id));
-    }
+        })
+    });
+    let deleted = Vec::from_iter(deleted.await.into_iter().zip(&ids));
     response.throttle_time();
     response.array(deleted, |response, (outcome, id)| {
-        response.string(&id);
+        response.string(id);
         match call.version {
             ..3 => response.i16(code_of(&outcome)),
             _ => write_error(response, outcome.as_ref().err()),
@@ -157,15 +158,22 @@ async fn describe_all(
     mut authorized: Authorized<'_>,
 ) -> Vec<(String, Result<KafkaGroup, ResponseError>, i32)> {
     let ids = distinct(ids);
+    let described = concurrent::each(&ids, LARGE_PARTS_MAX, |id| {
+        Box::pin(async move {
+            let group_id = stored_id(id);
+            client
+                .kafka_groups()
+                .describe(&DescribeKafkaGroupRequest { group_id })
+                .await
+        })
+    })
+    .await;
     let mut groups = Vec::with_capacity(ids.len());
-    for id in ids {
-        let request = DescribeKafkaGroupRequest {
-            group_id: stored_id(&id),
-        };
-        let group = client.kafka_groups().describe(&request).await;
-        let operations = match group.is_ok() {
-            true => authorized.on_group(&request.group_id).await,
-            false => NOT_ASKED,
+    for (id, group) in ids.into_iter().zip(described) {
+        let operations = if group.is_ok() {
+            authorized.on_group(&stored_id(&id)).await
+        } else {
+            NOT_ASKED
         };
         groups.push((id, group.map_err(group_error), operations));
     }

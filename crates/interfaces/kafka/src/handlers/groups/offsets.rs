@@ -17,6 +17,7 @@ use crate::codec::apis::NEVER;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::handlers::concurrent::{self, LARGE_PARTS_MAX};
 use crate::handlers::repeats::{merged, merged_distinct};
 use crate::handlers::response_error::{ResponseError, code_of};
 use crate::handlers::topic_key::{Partitions, TopicKey};
@@ -139,14 +140,16 @@ pub(in crate::handlers) async fn fetch(
         let committed = committed(client, &id, requires_stable).await;
         write_committed(response, &committed, wanted, version);
     } else {
-        let (mut groups, mut seen) = (Vec::new(), HashSet::new());
-        let (asked, requires_stable) = (request.structures(read_group)?, request.bool()?);
-        for (id, wanted) in asked {
-            if seen.insert(id.clone()) {
-                groups.push((committed(client, &id, requires_stable).await, id, wanted));
-            }
-        }
-        response.array(groups, |response, (committed, id, wanted)| {
+        let mut asked = request.structures(read_group)?;
+        let requires_stable = request.bool()?;
+        let mut ids = HashSet::new();
+        asked.retain(|(id, _)| ids.insert(id.clone()));
+        let found = concurrent::each(&asked, LARGE_PARTS_MAX, |(id, _)| {
+            Box::pin(committed(client, id, requires_stable))
+        })
+        .await;
+        let groups = Vec::from_iter(found.into_iter().zip(asked));
+        response.array(groups, |response, (committed, (id, wanted))| {
             response.string(&id);
             write_committed(response, &committed, wanted, version);
             response.end();
@@ -252,10 +255,15 @@ async fn committed(
     let group = parse_group(id)?;
     let mut unstable = Vec::new();
     if requires_stable {
-        // First, because a transaction that commits between the two calls would otherwise be in neither result.
+        // An earlier release needs two calls. This one is first, or a transaction that commits in between would be in neither.
         let transactions = KafkaTransactions::new(client);
-        let pending = transactions.unstable_partitions(group.as_str()).await;
-        unstable = pending.map_err(group_error)?;
+        let pending = transactions.pending_offsets(group.as_str()).await;
+        let pending = pending.map_err(group_error)?;
+        unstable = pending.partitions;
+        if let Some(committed) = pending.committed {
+            let offsets = committed.offsets;
+            return Ok(Committed { offsets, unstable });
+        }
     }
     // A consumer would skip or repeat records if it started from the offsets of a copy, and cannot be warned.
     let admin = client.with_confirmed_reads().admin();

@@ -1,5 +1,5 @@
 //! DescribeTransactions and ListTransactions. Clients ask all nodes for their transactions and expect each one once, so a
-//! node lists those for which FindCoordinator names it.
+//! node lists those that a hash attributes to it.
 
 use std::collections::HashSet;
 
@@ -15,6 +15,7 @@ use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 use crate::handlers::cluster::{Brokers, number};
+use crate::handlers::concurrent::{self, LARGE_PARTS_MAX};
 use crate::handlers::groups::coordinator::node_of;
 use crate::handlers::repeats::distinct;
 use crate::handlers::{Call, Handled};
@@ -32,21 +33,26 @@ const STATES: [&str; 8] = [
 ];
 
 pub(super) async fn each(client: &Client, request: &mut Reader, response: &mut Writer) -> Handled {
-    let mut described = Vec::new();
-    for id in distinct(request.array(Reader::string)?) {
-        let transactional_id = to_stored(&id);
-        let wanted = DescribeTransactionRequest { transactional_id };
-        let (error, found) = match KafkaTransactions::new(client).call(&wanted).await {
-            Ok(found) => (KafkaError(found.refusal as i16), found),
-            Err(error) => (call_error(error), DescribeTransactionResponse::default()),
-        };
-        described.push((id, error, found));
-    }
+    let ids = distinct(request.array(Reader::string)?);
+    let described = concurrent::each(&ids, LARGE_PARTS_MAX, |id| {
+        Box::pin(async move {
+            let transactional_id = to_stored(id);
+            let wanted = DescribeTransactionRequest { transactional_id };
+            match KafkaTransactions::new(client).call(&wanted).await {
+                Ok(found) => (id, KafkaError(found.refusal as i16), found),
+                Err(error) => (
+                    id,
+                    call_error(error),
+                    DescribeTransactionResponse::default(),
+                ),
+            }
+        })
+    });
     response.throttle_time();
-    response.array(described, |response, (id, error, found)| {
+    response.array(described.await, |response, (id, error, found)| {
         let summary = found.summary.as_ref();
         response.i16(error.0);
-        response.string(&id);
+        response.string(id);
         response.string(summary.map_or("", state_name));
         response.i32(summary.map_or(0, |summary| summary.timeout_ms as i32));
         let opened_at_ms = summary.and_then(|summary| summary.opened_at_ms);

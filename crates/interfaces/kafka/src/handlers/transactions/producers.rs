@@ -14,6 +14,7 @@ use crate::codec::apis::NEVER;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::handlers::concurrent::{self, LARGE_PARTS_MAX};
 use crate::handlers::repeats::merged_distinct;
 use crate::handlers::topic_key::{Partitions, TopicKey};
 use crate::handlers::{Call, Handled};
@@ -37,18 +38,20 @@ pub(super) async fn describe(
     let mut described = Vec::new();
     for (key, indexes) in merged_distinct(topics.unwrap_or_default()) {
         let topic = find_topic(call, client, &key).await;
-        let mut partitions = Vec::new();
-        for index in indexes {
-            let producers = match &topic {
-                Ok((name, count)) if (index as usize) < *count => {
-                    producers_of(client, name, index).await
-                }
-                Ok(_) => Err(KafkaError::UNKNOWN_TOPIC_OR_PARTITION),
-                Err(error) => Err(*error),
-            };
-            partitions.push((index, producers));
-        }
-        described.push((key, partitions));
+        let topic = &topic;
+        let producers = concurrent::each(&indexes, LARGE_PARTS_MAX, |&index| {
+            Box::pin(async move {
+                let producers = match topic {
+                    Ok((name, count)) if (index as usize) < *count => {
+                        producers_of(client, name, index).await
+                    }
+                    Ok(_) => Err(KafkaError::UNKNOWN_TOPIC_OR_PARTITION),
+                    Err(error) => Err(*error),
+                };
+                (index, producers)
+            })
+        });
+        described.push((key, producers.await));
     }
     response.throttle_time();
     TopicKey::write_all(response, described, |response, (index, producers)| {
