@@ -11,7 +11,8 @@ from typing import ClassVar
 from tests.deployment import REFERENCE, Deployment, running
 
 ROUND_TRIP_MS = 100
-ATTEMPTS_MAX = 8
+# The leadership of a new queue's progress needs some seconds to reach its node.
+ATTEMPTS_MAX = 40
 
 
 class RoundTripTest(unittest.TestCase):

@@ -40,7 +40,7 @@ class HttpTest(RoundTripTest):
                 ("publish", 3, lambda call: call("POST", "/publish/shop.narrow", "x")),
                 ("publish to 60 partitions", 3, lambda call: call("POST", "/v1/topics/shop.wide/records", many)),
                 ("fetch", 3, lambda call: call("GET", "/v1/topics/shop.narrow/records?limit=1")),
-                ("describe 60 partitions", 3, lambda call: call("GET", "/v1/topics/shop.wide")),
+                ("describe 60 partitions", 1, lambda call: call("GET", "/v1/topics/shop.wide")),
                 ("a transaction", 12, lambda call: call("POST", f"/v1/transactions/shop.{next(numbers)}/commit", {"records": few})),
             ]:
                 self.assert_trips_at_each_node(name, expected, request)
@@ -49,15 +49,14 @@ class HttpTest(RoundTripTest):
         team = self.deployment.team
         team.run("topic", "create", "shop.work", "--partitions", 1)
         team.request("POST", "/v1/subscriptions", {"name": "shop.jobs", "topic": "shop.work", "config": {"delivery": "pull"}}).json()
-        team.request("POST", "/v1/topics/shop.work/records", {"records": [{"value": "x"}] * 100}).json()
+        team.request("POST", "/v1/topics/shop.work/records", {"records": [{"value": "x"}] * 300}).json()
         receipts = []
 
-        def receive(call, count=1):
-            messages = call("POST", f"{QUEUE}/receive?max={count}&wait=20s")["messages"]
+        def receive(call):
+            messages = call("POST", f"{QUEUE}/receive?max=2&wait=20s")["messages"]
             self.assertTrue(messages)
             receipts.extend(message["receipt"] for message in messages)
 
-        receive(self.caller_at(None), 30)
         with self.distant():
             self.assert_trips_at_each_node("receive", 3, receive)
             self.assert_trips_at_each_node("settle", 3, lambda call: call("POST", f"{QUEUE}/settle", {"accept": [receipts.pop()]}))

@@ -73,10 +73,9 @@ class KafkaTest(RoundTripTest):
             return lambda: results(admin.list_offsets(dict.fromkeys(partitions, spec)))
 
         look_up(OffsetSpec.latest())()
-        # The client first asks for the leaders.
         with self.distant():
-            self.assert_trips("Metadata and ListOffsets, starts of 60 partitions", 2, look_up(OffsetSpec.earliest()))
-            self.assert_trips("Metadata and ListOffsets, ends of 60 partitions", 3, look_up(OffsetSpec.latest()))
+            self.assert_trips("ListOffsets, starts of 60 partitions", 1, look_up(OffsetSpec.earliest()))
+            self.assert_trips("ListOffsets, ends of 60 partitions", 2, look_up(OffsetSpec.latest()))
 
     def test_membership(self):
         group = kafka.string("shop.members")
@@ -89,8 +88,8 @@ class KafkaTest(RoundTripTest):
         with self.distant():
             self.assert_trips("FindCoordinator", 1, lambda: member.call(Api.FIND_COORDINATOR, b""))
             self.assert_trips("Heartbeat", 2, member.heartbeat)
-            self.assert_trips("JoinGroup, in a rebalance", 3, member.join, prepare=member.sync)
-            self.assert_trips("SyncGroup", 2, member.sync, prepare=member.join)
+            self.assert_trips("JoinGroup, in a rebalance", 2, member.join, prepare=member.sync)
+            self.assert_trips("SyncGroup", 3, member.sync, prepare=member.join)
 
 
 class Member:

@@ -1,15 +1,20 @@
 //! The local interface of the broker, for Kafka's port.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_local::{Appending, LeaderPins, LocalBroker, PartitionReader, ReadTarget};
 use flotilla_protocol::ApiError;
-use flotilla_types::{NodeId, Principal, RaftGroupId, Timestamp};
+use flotilla_types::{GroupId, NodeId, Principal, RaftGroupId, Timestamp};
 use futures::future::BoxFuture;
+use tokio::time::Instant;
 
 use crate::api::Api;
 use crate::api::records::{FetchService, LocalAppender};
+use crate::core::coordinators::coordinator_of;
 use crate::core::majority;
+
+const CREATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct LocalInterface {
     pub(crate) api: Arc<Api>,
@@ -36,13 +41,21 @@ impl LocalBroker for LocalInterface {
         self.api.node.is_superseded()
     }
 
-    fn coordinator_leader(&self, name: &str) -> Option<NodeId> {
-        let node = &self.api.node;
-        let state = node.state();
-        let placed = state.coordinator_of(name)?;
-        let replica = node.raft.coordinator(placed.raft_group);
-        let leader = replica.and_then(|replica| replica.leadership().leader);
-        Some(leader.unwrap_or_else(|| placed.preferred_leader()))
+    /// Creates the coordinators if there are none, as the client's next request would. Otherwise it would stay with another node.
+    fn coordinator_leader<'a>(&'a self, name: &'a GroupId) -> BoxFuture<'a, Option<NodeId>> {
+        Box::pin(async move {
+            let node = &self.api.node;
+            if self.lacks_majority() {
+                return None;
+            }
+            // The next request reports the error.
+            let placed = coordinator_of(node, name, Instant::now() + CREATION_TIMEOUT)
+                .await
+                .ok()?;
+            let replica = node.raft.coordinator(placed.raft_group);
+            let leader = replica.and_then(|replica| replica.leadership().leader);
+            Some(leader.unwrap_or_else(|| placed.preferred_leader()))
+        })
     }
 
     fn open_reader(

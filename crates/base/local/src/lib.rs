@@ -11,7 +11,7 @@ mod queues;
 mod read;
 
 use flotilla_protocol::ApiError;
-use flotilla_types::{NodeId, Principal, Timestamp};
+use flotilla_types::{GroupId, NodeId, Principal, Timestamp};
 use futures::future::BoxFuture;
 
 pub use append::{
@@ -39,8 +39,8 @@ pub trait LocalBroker: Send + Sync + 'static {
     }
 
     /// The node that probably leads the coordinator of a group or a transactional id. The default is for a single node.
-    fn coordinator_leader(&self, _name: &str) -> Option<NodeId> {
-        None
+    fn coordinator_leader<'a>(&'a self, _name: &'a GroupId) -> BoxFuture<'a, Option<NodeId>> {
+        Box::pin(std::future::ready(None))
     }
 
     /// The default is for a broker that transfers no leadership.

@@ -17,6 +17,7 @@ use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 use crate::handlers::cluster::{Broker, Brokers, NO_NODE, number, write_broker};
+use crate::handlers::concurrent::{self, SMALL_PARTS_MAX};
 use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, code_of, write_error};
 use crate::handlers::{Call, Handled, share};
@@ -42,20 +43,6 @@ pub(in crate::handlers) async fn find(
             "only groups and transactions have coordinators",
         )),
     };
-    let find = |key: &str| {
-        let brokers = brokers.as_ref().map_err(ResponseError::clone)?;
-        // Transactional ids are stored in the same form as group ids.
-        let name = parse_group(key)?;
-        let leader = call
-            .session
-            .local
-            .coordinator_leader(name.as_str())
-            .map(number);
-        let leader = brokers.reachable().find(|broker| Some(broker.id) == leader);
-        leader
-            .or_else(|| node_of(brokers, name.as_str()))
-            .ok_or_else(unavailable)
-    };
     let no_broker = Broker {
         rack: None,
         id: NO_NODE,
@@ -66,23 +53,50 @@ pub(in crate::handlers) async fn find(
         response.throttle_time();
     }
     if let Some(key) = only_key {
-        let found = find(&key);
+        let found = find_one(call, &brokers, &key).await;
         match version {
             0 => response.i16(code_of(&found)),
             _ => write_error(response, found.as_ref().err()),
         }
         write_broker(response, found.unwrap_or(&no_broker));
     } else {
-        response.array(distinct(request.array(Reader::string)?), |response, key| {
-            let found = find(&key);
-            response.string(&key);
-            write_broker(response, found.as_ref().unwrap_or(&&no_broker));
-            write_error(response, found.as_ref().err());
-            response.end();
-        });
+        let keys = distinct(request.array(Reader::string)?);
+        let found = concurrent::each(&keys, SMALL_PARTS_MAX, |key| {
+            Box::pin(find_one(call, &brokers, key))
+        })
+        .await;
+        response.array(
+            Vec::from_iter(keys.iter().zip(found)),
+            |response, (key, found)| {
+                response.string(key);
+                write_broker(response, found.as_ref().unwrap_or(&&no_broker));
+                write_error(response, found.as_ref().err());
+                response.end();
+            },
+        );
     }
     response.end();
     Ok(())
+}
+
+async fn find_one<'a>(
+    call: &Call,
+    brokers: &'a Result<Brokers, ResponseError>,
+    key: &str,
+) -> Result<&'a Broker, ResponseError> {
+    let brokers = brokers.as_ref().map_err(ResponseError::clone)?;
+    // Transactional ids are stored in the same form as group ids.
+    let name = parse_group(key)?;
+    let leader = call
+        .session
+        .local
+        .coordinator_leader(&name)
+        .await
+        .map(number);
+    let leader = brokers.reachable().find(|broker| Some(broker.id) == leader);
+    leader
+        .or_else(|| node_of(brokers, name.as_str()))
+        .ok_or_else(unavailable)
 }
 
 /// Whether the client has nothing to read in a cluster that is superseded, such as a standby. It would stay with its coordinator.
