@@ -217,6 +217,14 @@ class Objects(unittest.TestCase):
         self.assertEqual(container(default)["resources"]["limits"], {"memory": "2Gi"})
         self.assertNotIn("persistentVolumeClaimRetentionPolicy", default["spec"])
 
+    def test_journal_can_have_its_own_volume(self):
+        objects = render("storage: {className: fast, journalSize: 8Gi}")
+        nodes = objects["StatefulSet/flotilla"]
+        claim = nodes["spec"]["volumeClaimTemplates"][1]
+        self.assertEqual((claim["spec"]["storageClassName"], claim["spec"]["resources"]["requests"]["storage"]), ("fast", "8Gi"))
+        (mount,) = [mount for mount in container(nodes)["volumeMounts"] if mount["name"] == claim["metadata"]["name"]]
+        self.assertEqual(variables(nodes)["FLOTILLA_STORAGE_JOURNAL_DIR"], mount["mountPath"] + "/journal")
+
     def test_image_has_a_tag_a_digest_or_both(self):
         digest = yaml.safe_load(TEAM)["image"]["digest"]
         for name in "StatefulSet/broker", "Job/broker-add-nodes", "Job/broker-check-removals":

@@ -34,6 +34,10 @@ storage:
   className: ""
   # What happens to the volumes when the release is uninstalled: Retain or Delete.
   whenDeleted: Retain
+  # A second volume for the journal, such as 8Gi. It halves the writes to the first. By default there is none.
+  journalSize: ""
+  # By default className.
+  journalClassName: ""
 
 # Settings of the nodes, by their names in docs/configuration.md, such as `log.level: debug`.
 settings: {}

@@ -43,6 +43,9 @@
 {{/* The settings that follow from other values. */}}
 {{- define "flotilla.derivedSettings" -}}
 {{- $all := dict "log.format" "json" }}
+{{- if .Values.storage.journalSize }}
+{{- $_ := set $all "storage.journal_dir" "/var/lib/flotilla-journal/journal" }}
+{{- end }}
 {{- if .Values.kafka.enabled }}
 {{- $_ := set $all "listen.kafka" "9092" }}
 {{- end }}

@@ -23,7 +23,7 @@
 {{- $derived := include "flotilla.derivedSettings" . | fromJson }}
 {{- range $key, $_ := $given }}
 {{- $contradicts := and (hasKey $derived $key) (ne $key "log.format") (ne (get $derived $key) (get $settings $key)) }}
-{{- if or $contradicts (regexMatch "^(cluster\\.|advertise\\.|listen\\.|node\\.(id|data_dir)$)" $key) }}
+{{- if or $contradicts (regexMatch "^(cluster\\.|advertise\\.|listen\\.|node\\.(id|data_dir)$|storage\\.journal_dir$)" $key) }}
 {{- fail (printf "the chart sets %s itself: remove it from settings" $key) }}
 {{- end }}
 {{- /* A node still accepts the former name of the section gateway. */}}

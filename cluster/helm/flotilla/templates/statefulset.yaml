@@ -130,6 +130,9 @@ spec:
           {{- end }}
           volumeMounts:
             - {name: {{ $claim }}, mountPath: /var/lib/flotilla}
+            {{- if .Values.storage.journalSize }}
+            - {name: journal, mountPath: /var/lib/flotilla-journal}
+            {{- end }}
             {{- if $settingsFile }}
             - {name: settings, mountPath: /etc/flotilla/settings}
             {{- end }}
@@ -147,3 +150,16 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size }}}
+    {{- with .Values.storage.journalSize }}
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: journal}
+      spec:
+        volumeMode: Filesystem
+        accessModes: [ReadWriteOnce]
+        {{- with $.Values.storage.journalClassName | default $.Values.storage.className }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ . }}}
+    {{- end }}

@@ -11,6 +11,8 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 pub struct StorageConfig {
     /// The directory with all durable data of this node. It is created if it does not exist.
     pub data_dir: PathBuf,
+    /// A directory for the journal alone, on another volume. By default the journal is in the data directory.
+    pub journal_dir: Option<PathBuf>,
     /// Size of one journal file, in bytes. Default 64 MiB, or a 64th of the volume if that is less; 64 KiB to 1
     /// GiB. Journal space is freed in whole files, so a small journal needs small files.
     pub journal_file_bytes: u64,
@@ -75,6 +77,33 @@ impl StorageConfig {
         }
     }
 
+    /// Gives the journal its own directory, and fits its limits to that volume instead.
+    #[must_use]
+    pub fn with_journal_in(self, journal_dir: PathBuf) -> Self {
+        // A quarter of the volume, because the journal can reach twice its limit, and has spare files.
+        let fitted = match volume_bytes(&journal_dir) {
+            Some(volume_bytes) => Self::new(&journal_dir).fitted_to(volume_bytes.saturating_mul(2)),
+            None => Self::new(&journal_dir),
+        };
+        Self {
+            journal_dir: Some(journal_dir),
+            journal_file_bytes: fitted.journal_file_bytes,
+            journal_bytes_max: fitted.journal_bytes_max,
+            journal_bytes_kept: fitted.journal_bytes_kept,
+            ..self
+        }
+    }
+
+    pub fn journal_directory(&self) -> PathBuf {
+        self.journal_dir
+            .clone()
+            .unwrap_or_else(|| self.inner_journal_directory())
+    }
+
+    pub(crate) fn inner_journal_directory(&self) -> PathBuf {
+        self.data_dir.join("journal")
+    }
+
     /// Reduces the limits so that most of a small volume is available for records.
     fn fitted_to(mut self, volume_bytes: u64) -> Self {
         let file_bytes = (volume_bytes / 64) >> 20 << 20;
@@ -91,6 +120,7 @@ impl StorageConfig {
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
         Self {
             data_dir: data_dir.into(),
+            journal_dir: None,
             journal_file_bytes: 64 * MIB,
             journal_bytes_max: 1024 * MIB,
             journal_bytes_kept: 512 * MIB,

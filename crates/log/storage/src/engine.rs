@@ -30,12 +30,14 @@ use crate::rows::{RowQueue, RowWork};
 use crate::sealed::SealedLog;
 use crate::sealer_queue::{SealerQueue, SealerTask};
 use crate::tables::{Change, Durability, RowFamily, Tables, TablesError, keys, values};
+use crate::volumes::Volumes;
 
 pub(crate) struct Engine {
     pub(crate) config: StorageConfig,
     pub(crate) clock: Arc<dyn MonotonicClock>,
     pub(crate) journal: Journal,
     pub(crate) tables: Arc<dyn Tables>,
+    pub(crate) volumes: Volumes,
     pub(crate) groups: Mutex<Groups>,
     pub(crate) catalog: Mutex<Catalog>,
     /// The class of the runs of each group whose retention is known.

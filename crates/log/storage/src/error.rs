@@ -70,6 +70,30 @@ pub enum OpenError {
         missing.display()
     )]
     Incomplete { missing: PathBuf },
+    #[error(
+        "the journal in {} does not belong to the data directory {}: {mismatch}. No data was changed. Attach the right volumes, and \
+         check storage.journal_dir. If one is lost, empty both: the node keeps its ID, and the other nodes rebuild its replicas",
+        journal.display(),
+        data.display()
+    )]
+    Unpaired {
+        data: PathBuf,
+        journal: PathBuf,
+        mismatch: Mismatch,
+    },
+}
+
+/// Why a journal with its own directory does not fit a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Mismatch {
+    #[error("it is missing")]
+    NoJournal,
+    #[error("it was written together with other data")]
+    Foreign,
+    #[error("it is an older copy")]
+    OlderJournal,
+    #[error("the data directory is an older copy")]
+    OlderData,
 }
 
 /// Why an operation on the store failed. It is cheap to clone, because one failure is passed to many completions.

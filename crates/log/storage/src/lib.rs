@@ -49,6 +49,7 @@ mod seams;
 mod storage;
 mod stored;
 mod tables;
+mod volumes;
 mod workers;
 
 #[cfg(test)]
@@ -60,7 +61,7 @@ pub use denied::Denied;
 pub use directory_lock::lock_directory;
 pub use disk::{CrashStyle, Disk, DiskFile, Fault, RealDisk, SimDisk};
 pub use entry::{Completion, EntryKind, LogBounds, LogEntry};
-pub use error::{BackendError, Corruption, FileError, OpenError, StorageError};
+pub use error::{BackendError, Corruption, FileError, Mismatch, OpenError, StorageError};
 pub use group::{GroupLog, Row};
 pub use health::damage::DamageListener;
 pub use health::dead_space::DeadSpace;

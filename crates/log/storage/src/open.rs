@@ -31,6 +31,7 @@ use crate::sealer_queue::SealerQueue;
 use crate::seams::Seams;
 use crate::stored::{Stored, damaged, drop_leftovers, select_pieces, write_version};
 use crate::tables::{EntryFamily, OpenTablesError, RowFamily, Tables, TablesError, keys, values};
+use crate::volumes::{Volumes, journal_files};
 
 /// A log without a purge point begins at index 0 or 1.
 const LOG_START_MAX: LogIndex = LogIndex::new(1);
@@ -39,11 +40,13 @@ pub(crate) fn open(
     config: StorageConfig,
     seams: &Seams,
 ) -> Result<(Arc<Engine>, Writer), OpenError> {
-    let dir = config.data_dir.clone();
+    let directories = [config.data_dir.clone(), config.journal_directory()];
     open_directory(config, seams).map_err(|error| {
         // RocksDB reports this case only in the text of its error.
         let is_denied = ErrorChain(&error).to_string().contains("Permission denied");
-        let denied = is_denied.then(|| Denied::find(&dir)).flatten();
+        let denied = is_denied
+            .then(|| directories.iter().find_map(|dir| Denied::find(dir)))
+            .flatten();
         denied.map_or(error, OpenError::Denied)
     })
 }
@@ -75,14 +78,15 @@ fn open_directory(
     let version = check_version(&dir, tables.as_ref())?;
     let is_fresh = version.is_none();
     let stored = Stored::read(tables.as_ref()).map_err(|error| failed(&dir, error))?;
-    let journal_dir = dir.join("journal");
-    if !is_fresh && journal_is_missing(&journal_dir, seams)? {
+    let volumes = Volumes::open(&config, seams, is_fresh)?;
+    let journal_dir = volumes.journal().to_owned();
+    if !is_fresh && journal_files(seams.disk.as_ref(), &journal_dir)?.is_empty() {
         return Err(OpenError::Incomplete {
             missing: journal_dir,
         });
     }
     let (journal, writer, recovered) = Journal::open(
-        journal_config(&config, seams),
+        journal_config(&config, &journal_dir, seams),
         Arc::clone(&seams.disk),
         Arc::clone(&seams.clock),
     )?;
@@ -115,7 +119,7 @@ fn open_directory(
         [ballast, start_ballast],
         free,
     );
-    let engine = assemble(config, space, seams, journal, tables);
+    let engine = assemble(config, space, seams, journal, tables, volumes);
     let has_shared_segments = version == Some(values::SHARED_FORMAT_VERSION);
     engine
         .may_share_segments
@@ -137,6 +141,7 @@ fn assemble(
     seams: &Seams,
     journal: Journal,
     tables: Arc<dyn Tables>,
+    volumes: Volumes,
 ) -> Arc<Engine> {
     let pressure = Arc::clone(space.pressure());
     let shared_bytes = usize::try_from(config.tail_cache_bytes / 2).unwrap_or(usize::MAX);
@@ -146,6 +151,7 @@ fn assemble(
         clock: Arc::clone(&seams.clock),
         journal,
         tables,
+        volumes,
         groups: Mutex::new(Groups::default()),
         catalog: Mutex::default(),
         classes: Mutex::default(),
@@ -174,9 +180,10 @@ fn assemble(
         space.look();
     }));
     let space = Arc::clone(&engine.space);
+    let shares_volume = engine.config.journal_dir.is_none();
     engine.journal.on_full(Box::new(move || {
         space.look();
-        space.release_ballast()
+        shares_volume && space.release_ballast()
     }));
     let failure = Arc::clone(&engine.failure);
     engine
@@ -185,23 +192,15 @@ fn assemble(
     engine
 }
 
-fn journal_config(config: &StorageConfig, seams: &Seams) -> JournalConfig {
+fn journal_config(config: &StorageConfig, directory: &Path, seams: &Seams) -> JournalConfig {
     // The whole journal limit, so that no file is created or deleted while the size of the journal varies.
     let files_max = config.journal_bytes_max / config.journal_file_bytes;
     JournalConfig {
-        directory: config.data_dir.join("journal"),
+        directory: directory.to_owned(),
         file_bytes: config.journal_file_bytes,
         spare_files_max: usize::try_from(files_max).unwrap_or(usize::MAX),
         cache_bytes: usize::try_from(config.tail_cache_bytes).unwrap_or(usize::MAX),
         salt: seams.journal_salt,
-    }
-}
-
-fn journal_is_missing(journal_dir: &Path, seams: &Seams) -> Result<bool, OpenError> {
-    match seams.disk.list(journal_dir) {
-        Ok(names) => Ok(names.is_empty()),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
-        Err(error) => Err(FileError::new("list", journal_dir, error).into()),
     }
 }
 

@@ -128,6 +128,9 @@ impl Workers {
                 while rows.run_once() {}
             }
         }
+        if let Err(error) = engine.volumes.renew() {
+            tracing::warn!(%error, "cannot mark the journal as belonging to this stop");
+        }
         if let Err(error) = engine.tables.close() {
             tracing::warn!(error = %ErrorChain(&error), "an error occurred while closing the tables");
         }

@@ -34,6 +34,10 @@ pub trait Disk: Debug + Send + Sync {
     fn sync_dir(&self, directory: &Path) -> io::Result<()>;
     /// Bytes that can still be allocated on the file system of the directory.
     fn free_bytes(&self, directory: &Path) -> io::Result<u64>;
+    /// Whether changes are discarded.
+    fn is_read_only(&self) -> bool {
+        false
+    }
 }
 
 /// An open file. Reads and writes state their position, so there is no shared cursor.

@@ -65,6 +65,10 @@ impl Disk for ReadOnlyDisk {
     fn free_bytes(&self, directory: &Path) -> io::Result<u64> {
         RealDisk.free_bytes(directory)
     }
+
+    fn is_read_only(&self) -> bool {
+        true
+    }
 }
 
 impl DiskFile for ReadOnlyFile {

@@ -54,6 +54,7 @@ use flotilla_types::{LogId, LogIndex, RaftGroupId};
 
 use crate::life::Life;
 
+pub(crate) use chain::parse_file_name;
 pub(crate) use check::FileCheck;
 pub(crate) use handle::Journal;
 pub(crate) use mutation::Released;
@@ -105,4 +106,9 @@ pub(crate) struct JournalFile {
     /// For each group, the first and last entry in the file that was not yet sealed, purged, truncated or removed.
     /// Both are inclusive.
     pub(crate) groups: Vec<(RaftGroupId, LogIndex, LogIndex)>,
+}
+
+/// Whether the journal has created the file with this name. The root of a volume also has others.
+pub(crate) fn is_journal_file(name: &str) -> bool {
+    parse_file_name(name).is_some() || spares::is_spare(name)
 }

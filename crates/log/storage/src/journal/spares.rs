@@ -49,6 +49,10 @@ pub(crate) struct Spare {
     pub(crate) touched: u64,
 }
 
+pub(super) fn is_spare(name: &str) -> bool {
+    name.starts_with(SPARE_PREFIX) || name.starts_with(UNFINISHED_PREFIX)
+}
+
 impl Spares {
     /// Uses the spare files in the directory. Deletes incomplete ones and those with a wrong size.
     pub(crate) fn open(

@@ -11,10 +11,13 @@ use crate::health::dead_space::DeadSpace;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which unneeded spare journal files are deleted.
 const SPARES_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval at which a journal with its own directory is marked as belonging to the data directory.
+const STAMP_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Housekeeping {
     next_report: Duration,
     next_look_at_spares: Duration,
+    next_stamp: Duration,
     /// Failed attempts in a row to allocate a spare journal file.
     failed_allocations: u64,
 }
@@ -24,6 +27,7 @@ impl Housekeeping {
         Self {
             next_report: Duration::ZERO,
             next_look_at_spares: engine.clock.now() + SPARES_INTERVAL,
+            next_stamp: engine.clock.now() + STAMP_INTERVAL,
             failed_allocations: 0,
         }
     }
@@ -41,6 +45,12 @@ impl Housekeeping {
         engine.space.restore_ballast();
         engine.pressure.observe_journal(engine.journal.bytes());
         engine.pressure.observe_index(engine.journal.index_bytes());
+        if now >= self.next_stamp {
+            self.next_stamp = now + STAMP_INTERVAL;
+            if let Err(error) = engine.volumes.renew() {
+                tracing::warn!(%error, "cannot mark the journal as belonging to the data directory; trying again later");
+            }
+        }
         report(engine);
         true
     }

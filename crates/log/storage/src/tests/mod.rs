@@ -16,3 +16,4 @@ mod rewrite_test;
 pub(crate) mod rig;
 mod scrub_test;
 mod threads_test;
+mod volumes_test;

@@ -352,7 +352,10 @@ impl RuntimeConfig {
 
 fn storage(checked: &Checked, memory: &MemoryConfig) -> Result<StorageConfig, ConfigError> {
     let data_dir: PathBuf = checked.get(&settings::NODE_DATA_DIR);
-    let defaults = StorageConfig::for_directory(&data_dir);
+    let mut defaults = StorageConfig::for_directory(&data_dir);
+    if let Some(journal_dir) = checked.get(&settings::STORAGE_JOURNAL_DIR) {
+        defaults = defaults.with_journal_in(journal_dir);
+    }
     let journal_file_bytes = checked.optional(&settings::STORAGE_JOURNAL_FILE_BYTES);
     let journal_file_bytes = journal_file_bytes.unwrap_or(defaults.journal_file_bytes);
     let journal_bytes_max = checked.optional(&settings::STORAGE_JOURNAL_BYTES_MAX);
@@ -363,6 +366,7 @@ fn storage(checked: &Checked, memory: &MemoryConfig) -> Result<StorageConfig, Co
     let open_files_max = checked.get(&settings::STORAGE_OPEN_FILES_MAX);
     let config = StorageConfig {
         data_dir,
+        journal_dir: defaults.journal_dir,
         journal_file_bytes,
         journal_bytes_max,
         journal_bytes_kept: journal_bytes_kept.unwrap_or(journal_bytes_max / 2),

@@ -164,6 +164,9 @@ settings! {
         "Address of this node that the clients of listen.kafka_external receive from the cluster. By default the host \
          of advertise.client with the port of listen.kafka_external.";
 
+    STORAGE_JOURNAL_DIR: FilePathOrOff = FilePathOrOff, "storage.journal_dir", default Some(&"off"),
+        "Directory for the journal, on a volume of its own with at least 4 GiB. Each volume then gets every record once, \
+         instead of one getting it twice. The next start moves the journal there. With \"off\", it is in node.data_dir.";
     STORAGE_JOURNAL_FILE_BYTES: Number = Number::bytes(64 << 10, GIB), "storage.journal_file_bytes",
         default None,
         resolved |config| config.storage.journal_file_bytes,

@@ -1,9 +1,9 @@
 //! Opens the data directory and verifies that it belongs to this node.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_storage::{Identity, Seams, Storage, StorageError};
+use flotilla_storage::{Identity, Seams, Storage, StorageConfig, StorageError};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -12,8 +12,6 @@ use super::open_files::share_of_tables;
 use crate::config::ServerConfig;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The directories that a running node cannot do without.
-const PARTS: [&str; 2] = ["journal", "tables"];
 
 /// Recovers the data in the directory and records this start of the node. A directory of another node is refused and
 /// not changed.
@@ -27,10 +25,10 @@ pub(super) async fn open(config: &ServerConfig) -> Result<(Storage, Identity), N
 }
 
 /// Returns the reason to stop when the data has been deleted. Writes to files that are open would still succeed.
-pub(super) async fn until_deleted(directory: &Path) -> String {
+pub(super) async fn until_deleted(storage: &StorageConfig) -> String {
     loop {
         sleep(CHECK_INTERVAL).await;
-        let parts = PARTS.map(|part| directory.join(part));
+        let parts = [storage.journal_directory(), storage.data_dir.join("tables")];
         let is_missing = |part: &PathBuf| matches!(part.try_exists(), Ok(false));
         let missing = spawn_blocking(move || parts.into_iter().find(is_missing));
         if let Ok(Some(part)) = missing.await {

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use flotilla_broker::{
 use flotilla_net::{Keyring, OutboundClient, Port, PortKind, Security, Source};
 use flotilla_otlp::Tracer;
 use flotilla_raft::{Metadata, RaftConfig, RaftNode};
-use flotilla_storage::{Storage, WritePressure};
+use flotilla_storage::{Storage, StorageConfig, WritePressure};
 use flotilla_types::{NodeId, RaftGroupId};
 use futures::{Stream, TryStreamExt};
 use tokio::sync::watch;
@@ -43,7 +42,7 @@ pub(super) struct GrpcPorts {
 }
 
 pub(super) struct RunningNode {
-    data_dir: PathBuf,
+    storage_config: StorageConfig,
     storage: Storage,
     raft: Arc<RaftNode>,
     broker: Broker,
@@ -100,7 +99,7 @@ impl RunningNode {
         )?;
         broker.look_for_successor().await;
         Ok(Self {
-            data_dir: config.storage.data_dir.clone(),
+            storage_config: config.storage.clone(),
             peer_port: GrpcPort::open(
                 PEER_PORT,
                 peer_server(),
@@ -168,7 +167,7 @@ impl RunningNode {
         tokio::select! {
             reason = failed(self.raft.failure()) => reason,
             reason = failed(self.broker.failure()) => reason,
-            reason = data_directory::until_deleted(&self.data_dir) => reason,
+            reason = data_directory::until_deleted(&self.storage_config) => reason,
             reason = self.client_port.failure() => reason,
             reason = self.peer_port.failure() => reason,
         }

@@ -1,0 +1,146 @@
+//! A journal with its own directory.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::rig::{Rig, World, entries};
+use crate::disk::{CrashStyle, Fault};
+use crate::error::{Mismatch, OpenError};
+use crate::storage::Storage;
+use crate::volumes::journal_files;
+
+fn beside(rig: &Rig, name: &str) -> PathBuf {
+    rig.config.data_dir.with_file_name(name)
+}
+
+/// Closed, with entries in a journal that has not been moved yet.
+fn before_move(world: World) -> Rig {
+    let mut rig = Rig::new(world);
+    rig.append(7, 1..40, 3_000);
+    rig.close();
+    rig.config.journal_dir = Some(beside(&rig, "fast"));
+    rig
+}
+
+fn moved() -> Rig {
+    let mut rig = before_move(World::real());
+    rig.open().unwrap();
+    rig
+}
+
+fn copy(from: &Path, to: &Path) {
+    assert!(
+        Command::new("cp")
+            .arg("-r")
+            .args([from, to])
+            .status()
+            .unwrap()
+            .success()
+    );
+}
+
+fn mismatch(rig: &mut Rig) -> Mismatch {
+    match rig.open() {
+        Err(OpenError::Unpaired { mismatch, .. }) => mismatch,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn journal_is_moved_at_the_start_and_can_be_moved_back_by_hand() {
+    let mut rig = before_move(World::real());
+    let inspected = Storage::open_read_only(rig.config.clone())
+        .unwrap()
+        .unwrap();
+    inspected.close();
+    drop(inspected);
+    assert!(!beside(&rig, "fast").exists());
+
+    rig.open().unwrap();
+    rig.append(7, 40..50, 3_000);
+    rig.close();
+    let inner = rig.config.inner_journal_directory();
+    assert_eq!(fs::read_dir(&inner).unwrap().count(), 0);
+    rig.config.journal_dir = None;
+    assert_eq!(mismatch(&mut rig), Mismatch::NoJournal);
+
+    fs::rename(beside(&rig, "fast"), inner).unwrap();
+    rig.open().unwrap();
+    rig.assert_holds(7, &entries(7, 1..50, 3_000));
+}
+
+#[test]
+fn directory_of_another_node_or_an_empty_one_is_refused() {
+    let mut rig = moved();
+    rig.close();
+    let own = rig.config.clone();
+    rig.config.journal_dir = Some(beside(&rig, "empty"));
+    assert_eq!(mismatch(&mut rig), Mismatch::NoJournal);
+
+    let mut unmoved = before_move(World::real());
+    let other = before_move(World::real());
+    for journal in [
+        own.journal_directory(),
+        other.config.inner_journal_directory(),
+    ] {
+        unmoved.config.journal_dir = Some(journal);
+        assert_eq!(mismatch(&mut unmoved), Mismatch::Foreign);
+    }
+    rig.config = own.clone();
+    rig.config.data_dir = beside(&rig, "replaced");
+    assert_eq!(mismatch(&mut rig), Mismatch::Foreign);
+
+    rig.config = own;
+    rig.open().unwrap();
+    rig.assert_holds(7, &entries(7, 1..40, 3_000));
+}
+
+#[test]
+fn older_copy_of_either_directory_is_refused_even_without_a_restart_in_between() {
+    let mut rig = moved();
+    let own = rig.config.clone();
+    copy(&own.journal_directory(), &beside(&rig, "old-journal"));
+    copy(&own.data_dir, &beside(&rig, "old-data"));
+    rig.run_for(25);
+    rig.abandon();
+
+    rig.config.journal_dir = Some(beside(&rig, "old-journal"));
+    assert_eq!(mismatch(&mut rig), Mismatch::OlderJournal);
+    rig.config = own;
+    rig.config.data_dir = beside(&rig, "old-data");
+    assert_eq!(mismatch(&mut rig), Mismatch::OlderData);
+}
+
+#[test]
+fn journal_with_only_its_stamp_is_missing() {
+    let mut rig = moved();
+    rig.close();
+    let journal = rig.config.journal_directory();
+    for name in journal_files(rig.seams().disk.as_ref(), &journal).unwrap() {
+        fs::remove_file(journal.join(name)).unwrap();
+    }
+    assert!(matches!(rig.open(), Err(OpenError::Incomplete { .. })));
+}
+
+#[test]
+fn move_survives_a_power_failure_at_every_step() {
+    let mut whole = before_move(World::simulated());
+    let first = whole.disk().operations();
+    whole.open().unwrap();
+    for operation in first..whole.disk().operations() {
+        for style in [
+            CrashStyle::Unsynced,
+            CrashStyle::Sectors { seed: operation },
+        ] {
+            println!("{style:?} after operation {operation}");
+            let mut rig = before_move(World::simulated());
+            rig.disk().inject(Fault::StopAfter(operation));
+            drop(rig.open());
+            rig.abandon();
+            rig.disk().crash(style);
+            rig.open().unwrap();
+            rig.assert_holds(7, &entries(7, 1..40, 3_000));
+        }
+    }
+}
