@@ -203,6 +203,7 @@ export interface components {
             code?: string | null;
             error?: string | null;
             json?: string | null;
+            message_type?: string | null;
             /** Format: int32 */
             schema_id?: number | null;
             schema_type?: string | null;
@@ -273,6 +274,27 @@ export interface components {
             /** Format: int64 */
             start_offset: number;
             topic: string;
+        };
+        FilterFailureBody: {
+            at?: string | null;
+            error: string;
+            /** Format: int64 */
+            offset: number;
+            /** Format: int32 */
+            partition: number;
+            redriven: boolean;
+        };
+        FilterTrialBody: {
+            /** Format: int64 */
+            filtered: number;
+            schema_versions: number;
+            /** Format: int64 */
+            selected: number;
+            /** Format: int64 */
+            undecided: number;
+            /** Format: int64 */
+            unreadable: number;
+            warnings: string[];
         };
         FindingBody: {
             level: string;
@@ -408,6 +430,16 @@ export interface components {
         MemberBody: {
             client_name: string;
             member: string;
+        };
+        MessageTotalsBody: {
+            /** Format: int64 */
+            dead_lettered: number;
+            /** Format: int64 */
+            delivered: number;
+            /** Format: int64 */
+            filtered: number;
+            /** Format: int64 */
+            undecided: number;
         };
         MessageTraceBody: {
             bytes?: number | null;
@@ -1067,6 +1099,8 @@ export interface components {
             detail: string;
             /** Format: int64 */
             due_messages?: number | null;
+            filter_failure?: components["schemas"]["FilterFailureBody"] | null;
+            filter_trial?: components["schemas"]["FilterTrialBody"] | null;
             /** Format: int64 */
             held_dead_letters?: number | null;
             /** Format: int32 */
@@ -1091,6 +1125,9 @@ export interface components {
             state: string;
             subscription: string;
             topic: string;
+            totals?: components["schemas"]["MessageTotalsBody"] | null;
+            /** Format: int64 */
+            undecoded_keys?: number | null;
             /** Format: int64 */
             waiting_for_retry?: number | null;
         };

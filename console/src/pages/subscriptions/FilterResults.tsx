@@ -17,7 +17,13 @@ export function FilterResults({ subscription }: { subscription: Subscription }) 
           'Skipped because the filter failed': count(totals.undecided),
           'Last error': failure && (
             <>
-              <a href={links.record(failure.redriven ? `${name}_errors` : topic, failure.partition, failure.offset)}>
+              <a
+                href={links.record(
+                  failure.redriven ? `${name}_errors` : topic,
+                  failure.partition,
+                  failure.offset,
+                )}
+              >
                 {failure.partition}/{failure.offset}
               </a>
               : {oneLine(failure.error)}

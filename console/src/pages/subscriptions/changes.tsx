@@ -96,7 +96,8 @@ const creation = (kind: 'subscription' | 'queue'): Change => ({
         </>
       ),
       call: createSubscription({ name, topic, endpoint, start, config }),
-      report: (created) => `Created the ${kindOf({ config })} ${name}.${trialReport(created as Subscription)}`,
+      report: (created) =>
+        `Created the ${kindOf({ config })} ${name}.${trialReport(created as Subscription)}`,
       destination: links[kindOf({ config })](name),
     };
   },

@@ -453,6 +453,13 @@ groups:
           summary: 'Subscription {{ $labels.subscription }} is {{ $value | humanizeDuration }} behind'
           description: 'Its endpoint or its workers are slow, absent or refuse messages. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#subscriptions'
+      - alert: FlotillaFilterFails
+        expr: sum by (cluster, subscription) (increase(flotilla_push_undecided_messages_total{action="skip"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Subscription {{ $labels.subscription }} skips messages because its filter fails'
+          description: 'It is not known whether they should have been delivered. Run `flotilla doctor`.'
+          runbook_url: 'docs/runbooks.md#subscriptions'
       - alert: FlotillaQueueLeasesExpire
         expr: max by (cluster, subscription) (flotilla_queue_problem{problem="leases-expire"}) == 1
         for: 3m
