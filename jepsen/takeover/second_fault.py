@@ -19,6 +19,8 @@ from .writer import PARTITIONS, TOPIC, Writer, writing
 SETTINGS = {"archive.interval_ms": 1000}
 # After the end of the fault, a cluster must accept writes in this time, or a status must name the command that makes one do so.
 RECOVERY_SECONDS_MAX = 30
+# A status gives its advice for a lost primary. After a canceled handover, the primary gets this long to show that it is not.
+FIRST_WRITE_SECONDS = 3
 PROMOTE = "flotilla standby promote"
 ACCEPT = "--accept-problems"
 NAMED_IN_LOSS = re.compile(rf"partition {re.escape(TOPIC)}/(\d+) within offsets (\d+) to (\d+)")
@@ -69,7 +71,8 @@ class Takeover:
             writers = [writer for writer in self.writers.values() if writer.has_written_since(max(idle_since, time.time() - 1))]
             if len(writers) == 1 and (self.is_handover or writers[0].cluster.side == STANDBY):
                 return writers[0].cluster
-            if not self.remedy and statuses[1].get("role") == "standby" and self._follow_advice():
+            is_without_writer = time.time() > idle_since + FIRST_WRITE_SECONDS
+            if is_without_writer and not self.remedy and statuses[1].get("role") == "standby" and self._follow_advice():
                 deadline = time.time() + RECOVERY_SECONDS_MAX
         writers = [writer for writer in self.writers.values() if writer.has_written_since(deadline - 1)]
         if len(writers) == 1 and self.is_handover and command.poll() is None:
