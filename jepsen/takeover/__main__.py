@@ -28,8 +28,8 @@ def run_faults(place: Site, options: argparse.Namespace) -> None:
 
 
 def run_clients(place: Site, _options: argparse.Namespace) -> None:
-    for advertises_balancer in False, True:
-        print(*kafka_clients.run(place, advertises_balancer=advertises_balancer), sep="\n", flush=True)
+    for advertises_balancer, bootstraps_again in (False, True), (False, False), (True, True):
+        print(*kafka_clients.run(place, advertises_balancer=advertises_balancer, bootstraps_again=bootstraps_again), sep="\n", flush=True)
 
 
 def run_pause(place: Site, options: argparse.Namespace) -> None:

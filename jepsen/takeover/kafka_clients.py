@@ -21,9 +21,9 @@ BOOTSTRAP_PORT = 19092
 RECORDS_MIN = 300
 
 
-def run(site: Site, *, advertises_balancer: bool) -> list[str]:
+def run(site: Site, *, advertises_balancer: bool, bootstraps_again: bool) -> list[str]:
     """The nodes advertise their own addresses, or ports of the balancer. Returns a summary for each client."""
-    name = "behind-balancer" if advertises_balancer else "direct"
+    name = "behind-balancer" if advertises_balancer else "direct" if bootstraps_again else "direct-without-bootstrap"
     address = site.hosts.clients.address
     with contextlib.ExitStack() as stack:
         primary, standby = (stack.enter_context(site.cluster(side, name)) for side in (PRIMARY, STANDBY))
@@ -40,7 +40,7 @@ def run(site: Site, *, advertises_balancer: bool) -> list[str]:
         primary.deployment.team.run("topic", "create", TOPIC, f"--partitions={PARTITIONS}")
         standby.deployment.start()
         stack.enter_context(balancer(site.hosts.clients, site.hosts.directory / name, "kafka", sections))
-        outputs = _hand_over(primary, standby, f"{address}:{BOOTSTRAP_PORT}")
+        outputs = _hand_over(primary, standby, f"{address}:{BOOTSTRAP_PORT}", bootstraps_again=bootstraps_again)
         stored = Counter(standby.deployment.team.run("consume", TOPIC).split())
         summaries = [f"{name}, {client}: {_judge(client, output, stored)}" for client, output in outputs.items()]
     site.remove(name)
@@ -55,7 +55,7 @@ def _listener(site: Site, port: int, nodes: list[Node]) -> str:
     return "\n    ".join(lines) + "\n"
 
 
-def _hand_over(primary: Cluster, standby: Cluster, bootstrap: str) -> dict[str, list[list[str]]]:
+def _hand_over(primary: Cluster, standby: Cluster, bootstrap: str, *, bootstraps_again: bool) -> dict[str, list[list[str]]]:
     """Returns the words of each line that each client has printed."""
     team, directory = primary.deployment.team, primary.deployment.directory
     sources = Path(__file__).parent
@@ -63,9 +63,10 @@ def _hand_over(primary: Cluster, standby: Cluster, bootstrap: str) -> dict[str, 
         "java": (["java", "-XX:TieredStopAtLevel=1", "-classpath", builds.CACHE / "java/jars/*", sources / "Producer.java"], team.java()),
         "librdkafka": ([sys.executable, "-B", sources / "producer.py"], team.librdkafka()),
     }
+    recovery = {} if bootstraps_again else {"metadata.recovery.strategy": "none"}
     clients = {}
     for client, (program, settings) in programs.items():
-        file = write_properties(directory / f"{client}.properties", {**settings, "bootstrap.servers": bootstrap})
+        file = write_properties(directory / f"{client}.properties", {**settings, **recovery, "bootstrap.servers": bootstrap})
         with (directory / f"{client}.out").open("w") as output, (directory / f"{client}.log").open("w") as log:
             clients[client] = team.host.popen([*program, file, TOPIC], stdin=subprocess.PIPE, stdout=output, stderr=log)
 

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_local::{Appending, LeaderPins, LocalBroker, PartitionReader, ReadTarget};
+use flotilla_local::{
+    Appending, KafkaAddresses, LeaderPins, LocalBroker, PartitionReader, ReadTarget,
+};
 use flotilla_protocol::ApiError;
 use flotilla_types::{GroupId, NodeId, Principal, RaftGroupId, Timestamp};
 use futures::future::BoxFuture;
@@ -39,6 +41,22 @@ impl LocalBroker for LocalInterface {
 
     fn is_superseded(&self) -> bool {
         self.api.node.is_superseded()
+    }
+
+    fn successor_addresses(&self) -> BoxFuture<'_, Vec<KafkaAddresses>> {
+        Box::pin(async move {
+            let node = &self.api.node;
+            match &node.archive {
+                Some(archive) if node.is_superseded() && !node.is_standby() => {
+                    let origin = node.state().origin();
+                    archive
+                        .successor_addresses
+                        .get(&archive.store, origin)
+                        .await
+                }
+                _ => Vec::new(),
+            }
+        })
     }
 
     /// Creates the coordinators if there are none, as the client's next request would. Otherwise it would stay with another node.

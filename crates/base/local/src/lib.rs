@@ -22,6 +22,14 @@ pub use leader_pins::{LeaderPins, MarkedPartitions, PartitionMark};
 pub use queues::{Demand, LocalQueues, QueueCall, QueueCalls, QueueFormat, QueueReply};
 pub use read::{LogOffsets, PartitionReader, ReadIsolation, ReadLimits, ReadResult, ReadTarget};
 
+/// Where a node serves Kafka's clients, as host and port.
+#[derive(Clone, Debug)]
+pub struct KafkaAddresses {
+    pub node: NodeId,
+    pub main: Option<String>,
+    pub external: Option<String>,
+}
+
 /// The broker of this process.
 pub trait LocalBroker: Send + Sync + 'static {
     /// For a new connection. This is cheap, and needs no authentication.
@@ -36,6 +44,11 @@ pub trait LocalBroker: Send + Sync + 'static {
     /// Whether the cluster is a standby, hands over to one, or is retired. The default is for a broker without an archive.
     fn is_superseded(&self) -> bool {
         false
+    }
+
+    /// The nodes of the cluster that has taken over from this one. Empty if there is none, or if they are not known yet.
+    fn successor_addresses(&self) -> BoxFuture<'_, Vec<KafkaAddresses>> {
+        Box::pin(std::future::ready(Vec::new()))
     }
 
     /// The node that probably leads the coordinator of a group or a transactional id. The default is for a single node.

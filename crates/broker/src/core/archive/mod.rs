@@ -4,6 +4,7 @@ mod deletions;
 mod last_stop;
 mod requests;
 mod successor;
+mod successor_addresses;
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -29,6 +30,7 @@ use self::deletions::Deletions;
 pub(crate) use self::last_stop::LastStop;
 use self::requests::PointRequests;
 use self::successor::Successor;
+use self::successor_addresses::SuccessorAddresses;
 use crate::core::config::ArchiveConfig;
 use crate::core::lost::{FoundCopy, given_up_gap, lost_records};
 use crate::core::parts::BrokerParts;
@@ -51,6 +53,7 @@ pub(crate) struct NodeArchive {
     pub(crate) deletions: Mutex<Deletions>,
     pub(crate) last_stop: LastStop,
     pub(crate) successor: Successor,
+    pub(crate) successor_addresses: SuccessorAddresses,
     /// On a standby: the metadata of the primary that its leader has last named.
     pub(crate) followed_metadata: Mutex<Option<Blob>>,
     /// When this node has last tried to read a point that the writer named, and why it has failed.
@@ -90,6 +93,7 @@ impl NodeArchive {
             deletions: Mutex::default(),
             last_stop: LastStop::default(),
             successor: Successor::default(),
+            successor_addresses: SuccessorAddresses::default(),
             followed_metadata: Mutex::default(),
             proof: Mutex::default(),
             damage: Mutex::default(),

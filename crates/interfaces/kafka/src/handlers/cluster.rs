@@ -5,6 +5,7 @@ use std::time::Duration;
 use flotilla_client::admin::KafkaNode;
 use flotilla_client::internal::list_kafka_nodes_with_zones;
 use flotilla_client::{ApiError, Client, ClientError, ErrorCode, NodeId};
+use flotilla_local::KafkaAddresses;
 use tokio::time::{Instant, sleep};
 
 use super::authorized::Authorized;
@@ -76,6 +77,24 @@ impl Brokers {
         }
     }
 
+    /// Gives the brokers the addresses of another cluster, from which the client then learns the rest. Returns false if that has
+    /// none for this listener.
+    pub(super) fn move_to(&mut self, nodes: &[KafkaAddresses], listener: KafkaListener) -> bool {
+        let addresses = nodes.iter().filter_map(|node| {
+            let address = match listener {
+                KafkaListener::Main => &node.main,
+                KafkaListener::External => &node.external,
+            };
+            Some((number(node.node), host_and_port(address.as_deref()?)?))
+        });
+        let addresses: Vec<_> = addresses.collect();
+        for (broker, other) in self.brokers.iter_mut().zip(addresses.iter().cycle()) {
+            let namesake = addresses.iter().find(|(id, _)| *id == broker.id);
+            (broker.host, broker.port) = namesake.unwrap_or(other).1.clone();
+        }
+        !addresses.is_empty()
+    }
+
     /// The broker that serves reads of a partition with these replicas, if too many of them are down to elect a leader.
     pub(super) fn remaining_replica(&self, replicas: &[NodeId]) -> Option<i32> {
         let down = replicas.iter().filter(|id| self.down.contains(id));
@@ -104,14 +123,18 @@ pub(super) fn read_broker(
         KafkaListener::Main => node.address,
         KafkaListener::External => node.external_address,
     };
-    let address = address?;
-    let (host, port) = address.rsplit_once(':')?;
+    let (host, port) = host_and_port(&address?)?;
     Some(Broker {
         id: number(node.id),
-        host: host.trim_matches(['[', ']']).to_owned(),
-        port: port.parse().ok()?,
+        host,
+        port,
         rack,
     })
+}
+
+fn host_and_port(address: &str) -> Option<(String, i32)> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
 }
 
 pub(super) async fn describe(

@@ -55,7 +55,9 @@ pub(super) async fn handle(
     let may_create = version < 4 || request.bool()?;
     let mut on_cluster = Authorized::new(client, (8..=10).contains(&version) && request.bool()?);
     let on_topics = Authorized::new(client, version >= 8 && request.bool()?);
-    let (brokers, mut topics) = find(call, client, wanted, may_create).await?;
+    let (mut brokers, mut topics) = find(call, client, wanted, may_create).await?;
+    let successor = call.session.successor_for(&call.client_id).await;
+    let is_moved = brokers.move_to(&successor, call.session.config.listener);
     add_operations(&mut topics, on_topics).await;
     let operations = on_cluster.on_cluster().await;
     let lagging = list_lagging_replicas(&client.admin()).await?;
@@ -83,7 +85,7 @@ pub(super) async fn handle(
         response.i32(operations);
     }
     if version >= 13 {
-        let error = if call.session.must_bootstrap_again(&call.client_id) {
+        let error = if !is_moved && call.session.must_bootstrap_again(&call.client_id) {
             KafkaError::REBOOTSTRAP_REQUIRED
         } else {
             KafkaError::NONE

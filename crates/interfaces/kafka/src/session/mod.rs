@@ -23,7 +23,7 @@ use flotilla_client::{ApiError, Client, ClientError, ErrorCode, Principal};
 use flotilla_ingress::{
     Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
 };
-use flotilla_local::LocalBroker;
+use flotilla_local::{KafkaAddresses, LocalBroker};
 use flotilla_net::RemoteCertificate;
 use flotilla_types::Timestamp;
 use parking_lot::Mutex;
@@ -121,6 +121,17 @@ impl Session {
     pub(crate) fn must_depart(&self) -> bool {
         self.is_turned_away.load(Ordering::Relaxed)
             && self.opened_at.elapsed() >= DEPARTURE_INTERVAL
+    }
+
+    /// The nodes of the successor, for a client that does not leave by itself. Otherwise none.
+    pub(crate) async fn successor_for(&self, client_id: &str) -> Vec<KafkaAddresses> {
+        if !self
+            .departures
+            .is_staying(self.address.ip(), client_id, Instant::now())
+        {
+            return Vec::new();
+        }
+        self.local.successor_addresses().await
     }
 
     pub(crate) fn must_bootstrap_again(&self, client_id: &str) -> bool {
