@@ -223,7 +223,7 @@ class Objects(unittest.TestCase):
         claim = nodes["spec"]["volumeClaimTemplates"][1]
         self.assertEqual((claim["spec"]["storageClassName"], claim["spec"]["resources"]["requests"]["storage"]), ("fast", "8Gi"))
         (mount,) = [mount for mount in container(nodes)["volumeMounts"] if mount["name"] == claim["metadata"]["name"]]
-        self.assertEqual(variables(nodes)["FLOTILLA_STORAGE_JOURNAL_DIR"], mount["mountPath"] + "/journal")
+        self.assertRegex(node_config(objects)["storage"]["journal_dir"], mount["mountPath"] + "/journal$")
 
     def test_image_has_a_tag_a_digest_or_both(self):
         digest = yaml.safe_load(TEAM)["image"]["digest"]

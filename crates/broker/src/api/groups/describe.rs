@@ -53,7 +53,7 @@ impl CoordinatorCall for v1::GetCommittedOffsetsRequest {
 }
 
 /// The offsets of the `wanted` topics. If there are none, those of all topics that the caller may describe.
-pub(crate) async fn committed_offsets(
+pub(super) async fn committed_offsets(
     node: &Node,
     coordinator: &Coordinator,
     group: &GroupId,

@@ -13,13 +13,13 @@ mod membership;
 mod messages;
 mod pattern_rights;
 mod patterns;
+mod pending_offsets;
 mod rebalance;
 mod service;
 mod settle;
 mod topic_access;
 
 pub(crate) use commit::check_commits;
-pub(crate) use describe::committed_offsets;
 pub(crate) use inbox_members::{
     Standing, Standings, UNCHECKED, registry_here, service_of_inbox_group,
 };

@@ -27,4 +27,4 @@ pub(crate) use hold::settled_verdict_count;
 pub(crate) use maintenance::maintain;
 pub(crate) use refusal::require_accepted;
 pub(crate) use service::{FirstBatch, TransactionService, check_support};
-pub(crate) use subjects::read_id;
+pub(crate) use subjects::{ByGroup, read_id};

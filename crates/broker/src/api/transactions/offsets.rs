@@ -1,27 +1,21 @@
 //! Offsets that are committed with a transaction. They wait at the coordinator of their group, which is usually not that of
 //! the transaction.
 
-use std::collections::BTreeSet;
-
+use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::{Refusal, TransactionRefusal};
-use flotilla_protocol::{ApiError, v1};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::groups::kafka::KafkaRejection;
 use flotilla_state::groups::transactions::{ParticipantCommand, ParticipantStep, StageRejection};
-use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome, Group};
+use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome};
 use flotilla_state::transaction::TransactionNumber;
-use flotilla_types::{ErrorCode, GroupId, PartitionId, ProducerId, TopicId};
-use futures::future::BoxFuture;
+use flotilla_types::{GroupId, ProducerId, TopicId};
 
 use super::TransactionService;
-use super::service::{check_support, read_verdict};
+use super::service::read_verdict;
 use super::subjects::{ByGroup, read_id};
-use crate::api::groups::committed_offsets;
-use crate::api::kafka_messages::{
-    commit_change, partition_messages, read_claim, read_commit, refusal_message,
-};
+use crate::api::kafka_messages::{commit_change, read_claim, read_commit, refusal_message};
 use crate::core::audit::Change;
 use crate::core::call::{
     Access, Audit, Call, CoordinatorCall, Local, LocalCall, ToCoordinator, route,
@@ -239,78 +233,6 @@ impl CoordinatorCall for internal::MarkGroupRequest {
         let marked = propose_for_group(service, coordinator, command).await?;
         marked.expect("invariant: a marker is never rejected");
         Ok(internal::MarkGroupResponse {})
-    }
-}
-
-impl Call for internal::ListPendingOffsetsRequest {
-    type Service = TransactionService;
-    type Route = ToCoordinator;
-
-    // Consumers ask whenever they read their offsets, also during an upgrade. They take a refusal to mean that nothing
-    // is pending, so it must not come from metadata that is out of date.
-    fn check_available(service: &TransactionService) -> BoxFuture<'_, Result<(), ApiError>> {
-        Box::pin(async move {
-            if check_support(&service.node).is_err() {
-                service.node.catch_up().await?;
-            }
-            Ok(())
-        })
-    }
-
-    fn validate(&self, node: &Node) -> Result<(), ApiError> {
-        check_support(node)
-    }
-
-    fn access(&self) -> Access<'_> {
-        Access::Needs(AccessAction::Describe, Resource::Group(&self.group_id))
-    }
-
-    fn audit(&self) -> Audit {
-        Audit::NotAudited
-    }
-}
-
-impl CoordinatorCall for internal::ListPendingOffsetsRequest {
-    type Subject = ByGroup;
-    const MAY_REPEAT: bool = true;
-    const ONLY_READS: bool = true;
-
-    fn subject(&self) -> &str {
-        &self.group_id
-    }
-
-    async fn handle(
-        self,
-        service: &TransactionService,
-        coordinator: &Coordinator,
-        ByGroup(group): ByGroup,
-        origin: &Origin,
-    ) -> Result<Self::Response, ApiError> {
-        let node = &service.node;
-        let unstable: BTreeSet<PartitionId> = coordinator.look(|state| {
-            let known = state.group(&group).into_iter();
-            known.flat_map(Group::unstable_partitions).collect()
-        });
-        let is_hidden = |of: &internal::TopicPartitions| {
-            of.topic.is_empty() || !node.sees(origin, Resource::Topic(&of.topic))
-        };
-        let mut partitions = partition_messages(&node.state(), &unstable);
-        if partitions.iter().any(is_hidden) {
-            // A consumer that misses a pending offset repeats records, so a new topic or rule must count.
-            node.catch_up().await?;
-            partitions = partition_messages(&node.state(), &unstable);
-            partitions.retain(|of| !is_hidden(of));
-        }
-        let committed = match committed_offsets(node, coordinator, &group, &[], origin).await {
-            Err(error) if error.code == ErrorCode::UnknownGroup => {
-                v1::GetCommittedOffsetsResponse::default()
-            }
-            committed => committed?,
-        };
-        Ok(internal::ListPendingOffsetsResponse {
-            partitions,
-            committed: Some(committed),
-        })
     }
 }
 

@@ -17,7 +17,7 @@ pub(crate) struct ById(String);
 
 /// A consumer group that takes part in transactions.
 #[derive(Clone)]
-pub(crate) struct ByGroup(pub(super) GroupId);
+pub(crate) struct ByGroup(pub(crate) GroupId);
 
 /// The number of a transaction, in decimal.
 #[derive(Clone)]

@@ -139,6 +139,7 @@ fn move_survives_a_power_failure_at_every_step() {
             drop(rig.open());
             rig.abandon();
             rig.disk().crash(style);
+            rig.tables().crash(0);
             rig.open().unwrap();
             rig.assert_holds(7, &entries(7, 1..40, 3_000));
         }
