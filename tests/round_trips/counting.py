@@ -28,8 +28,9 @@ class RoundTripTest(unittest.TestCase):
         cls.enterClassContext(cls.deployment.clients.entered())
 
     @contextlib.contextmanager
-    def distant(self) -> Iterator[None]:
-        self.deployment.set_round_trip(ROUND_TRIP_MS)
+    def distant(self, round_trip_ms: int = ROUND_TRIP_MS) -> Iterator[None]:
+        self.round_trip_ms = round_trip_ms
+        self.deployment.set_round_trip(round_trip_ms)
         try:
             yield
         finally:
@@ -40,7 +41,7 @@ class RoundTripTest(unittest.TestCase):
         counts = []
         for _ in range(ATTEMPTS_MAX):
             prepare()
-            counts.append(count_trips(request))
+            counts.append(count_trips(request, self.round_trip_ms))
             if counts[-1] <= expected and len(counts) > 1:
                 break
         print(f"{min(counts):3} {name}", flush=True)
@@ -48,7 +49,7 @@ class RoundTripTest(unittest.TestCase):
             self.assertLessEqual(min(counts), expected)
 
 
-def count_trips(request: Callable[[], object]) -> int:
+def count_trips(request: Callable[[], object], round_trip_ms: int) -> int:
     began = time.perf_counter()
     request()
-    return int((time.perf_counter() - began) * 1000 // ROUND_TRIP_MS)
+    return int((time.perf_counter() - began) * 1000 // round_trip_ms)

@@ -1,6 +1,8 @@
 """The round trips of Kafka's requests."""
 
 import itertools
+import socket
+import ssl
 import struct
 
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -38,6 +40,22 @@ class KafkaTest(RoundTripTest):
         with self.distant():
             self.assert_trips("Produce", 2, lambda: write(0))
             self.assert_trips("Produce, to an idle partition", 2, lambda: write(next(untouched)))
+
+    def test_first_request_of_a_client_with_nagles_algorithm(self):
+        node = self.deployment.nodes[0]
+        context = ssl.create_default_context(cafile=self.deployment.team.ca_file)
+        connections = []
+
+        def connect():
+            plain = socket.create_connection((node.host.address, node.ports["kafka"]), 60)
+            connections.append(self.enterContext(context.wrap_socket(plain, server_hostname=node.host.address)))
+
+        def request():
+            kafka.exchange(connections[-1], Api.SASL_HANDSHAKE, kafka.string("PLAIN"))
+
+        # It waits until the end of its handshake is acknowledged. Linux would delay that by more than this round trip.
+        with self.distant(round_trip_ms=30):
+            self.assert_trips("the first request after a TLS handshake", 2, request, prepare=connect)
 
     def test_transaction(self):
         producer = Producer(self.settings(linger_ms=0, transactional_id="shop.checkout"))

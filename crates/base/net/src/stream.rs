@@ -134,6 +134,7 @@ impl ServerStream {
         let failed = negotiation.settings.failed.clone();
         match ended {
             Ok(stream) => {
+                acknowledge_now(stream.get_ref().0);
                 self.state = State::Encrypted(Box::new(stream));
                 Poll::Ready(Ok(()))
             }
@@ -235,6 +236,17 @@ impl PlaintextClient {
         Poll::Ready(Ok(()))
     }
 }
+
+/// In TLS 1.3, the client has the last word of the handshake, and without session tickets no response carries its acknowledgement.
+/// Linux would delay that by 40 ms, for which a client with Nagle's algorithm holds back its first request.
+#[cfg(target_os = "linux")]
+fn acknowledge_now(stream: &TcpStream) {
+    // If the client has already disconnected, the first read fails.
+    let _ = stream.set_quickack(true);
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn acknowledge_now(_: &TcpStream) {}
 
 trait Duplex: AsyncRead + AsyncWrite + Unpin {}
 
