@@ -8,7 +8,7 @@
 //!
 //! The [`memory`] budget is here too, because most memory is held for connections, and is reclaimed by closing them.
 //!
-//! [`essential()`] marks the tasks whose panic stops the node.
+//! [`essential()`] marks the tasks whose panic stops the node, and [`WakeGate`] spares the parts of a connection needless polls.
 //!
 //! Dialling and TLS for clients are re-exported from `flotilla-dial`.
 //!
@@ -34,6 +34,7 @@ mod port;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod wake_gate;
 
 pub use admission::Admission;
 pub use authority::{DevAuthority, DevAuthorityError, IssuedFor};
@@ -52,3 +53,4 @@ pub use outbound::{
     ProxyExceptions, ProxyLogin, SystemLookup, check_url,
 };
 pub use port::Port;
+pub use wake_gate::{WakeGate, when_woken};

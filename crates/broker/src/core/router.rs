@@ -3,6 +3,7 @@
 //! Leaders change, so a route is valid for a single attempt. While a partition has no leader, or is being
 //! opened on this node, a request for a route waits until the caller's deadline.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use flotilla_config::TopicConfig;
@@ -128,8 +129,9 @@ impl Node {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<LeaderLocation, ApiError>> {
         Box::pin(async move {
-            let route = self.find_leader(located, forwarding);
-            let route = majority::unless_lost(self, located.group, route);
+            // Pinned, because each wrapper would copy the large future.
+            let route = pin!(self.find_leader(located, forwarding));
+            let route = pin!(majority::unless_lost(self, located.group, route));
             match timeout_at(deadline, route).await {
                 Ok(route) => route,
                 Err(_) => Err(errors::no_leader(&located.name, located.index)),

@@ -8,9 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use flotilla_ingress::Rate;
 use flotilla_local::{Appender, Appending};
-use flotilla_net::ConnectionHandle;
 use flotilla_net::limits::UNAUTHENTICATED_MS_MAX;
 use flotilla_net::memory::budget;
+use flotilla_net::{ConnectionHandle, when_woken};
 use tokio::io::{AsyncRead, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout};
@@ -45,9 +45,10 @@ pub(crate) async fn serve(stream: impl Stream, session: Arc<Session>, stop: &Can
     let Appending { appender, work } = session.local.appending();
     let socket = Box::new(Socket::new(stream));
     let serving = pin!(async {
+        let work = pin!(work);
         tokio::select! {
             biased;
-            () = work => {}
+            () = when_woken(work) => {}
             () = exchange(&socket, &session, appender, stop) => {}
         }
     });
@@ -76,10 +77,11 @@ async fn exchange(
         queue.release().await;
     };
     let writing = write(socket, session, pending);
-    tokio::pin!(reading, writing);
+    let refusal = stays_unauthenticated(session);
+    tokio::pin!(reading, writing, refusal);
     tokio::select! {
         biased;
-        () = stays_unauthenticated(session) => {}
+        () = when_woken(refusal) => {}
         // The requests before the end still get their responses.
         () = &mut reading => writing.await,
         () = &mut writing => {}
@@ -108,7 +110,8 @@ async fn read(
     frames.is_unauthenticated = true;
     // Extending a timer is cheaper than a new one for each request.
     let mut idle = pin!(sleep(session.config.idle_limit));
-    let mut stopped = pin!(stop.cancelled());
+    let stopped = pin!(stop.cancelled());
+    let mut stopped = when_woken(stopped);
     let mut majority_check_at = Instant::now() + MINORITY_CONNECTION_AGE_MAX;
     loop {
         if frames.is_unauthenticated {

@@ -48,6 +48,8 @@ pub struct StorageConfig {
     /// Time from the start of one scrub to the start of the next. Default 7 days, 1 minute to 1 year. If a scrub
     /// takes longer, the next one starts immediately.
     pub scrub_interval: Duration,
+    /// The longest interval that frequent small writes of the journal keep. Default 4 ms.
+    pub sync_interval_max: Duration,
     /// Memory for the block and index cache of RocksDB, in bytes. Default 16 MiB.
     pub block_cache_bytes: u64,
     /// Memory for all memtables of RocksDB, in bytes, at which they are flushed. Default 48 MiB, which is all that they can use.
@@ -132,6 +134,7 @@ impl StorageConfig {
             disk_reserve_bytes: 256 * MIB,
             scrub_bytes_per_second: 4 * MIB,
             scrub_interval: 7 * DAY,
+            sync_interval_max: Duration::from_millis(4),
             block_cache_bytes: 16 * MIB,
             memtables_bytes: 48 * MIB,
             open_files_max: 512,

@@ -153,6 +153,13 @@ impl Storage {
         self.engine.journal.start_write();
     }
 
+    /// Says how long a write takes anyway, because it must reach another node. The journal then makes one small write in this time,
+    /// on average, so a client that waits for each of its writes is not delayed.
+    pub fn set_round_trip(&self, round_trip: Duration) {
+        let interval = round_trip.min(self.engine.config.sync_interval_max);
+        self.engine.journal.set_sync_interval(interval);
+    }
+
     /// Sets the callback that runs after all completions of one journal write, and replaces an earlier one. It runs on
     /// the thread of the writer and must not block. A completion with an error may not be followed by a call.
     pub fn on_completed(&self, callback: Box<dyn Fn() + Send>) {

@@ -381,7 +381,7 @@ impl Pipeline {
             now,
             &self.share,
         );
-        let submission = match timeout_at(arrival.deadline, reading).await {
+        let submission = match timeout_at(arrival.deadline, pin!(reading)).await {
             Ok(submission) => submission.map_err(Outcome::Failed)?,
             Err(_) => return Err(Outcome::Failed(not_checked_in_time())),
         };

@@ -186,16 +186,20 @@ impl Group {
 
     /// Records that a command is about to be proposed, and makes the group active.
     pub(crate) async fn wake_for_proposal(&self) {
-        self.quiescence.proposals.fetch_add(1, Ordering::SeqCst);
-        if self.is_quiet() {
+        if self.note_proposal() {
             self.wake_as_leader().await;
         }
     }
 
+    /// Returns whether the group must be woken.
+    fn note_proposal(&self) -> bool {
+        self.quiescence.proposals.fetch_add(1, Ordering::SeqCst);
+        self.is_quiet()
+    }
+
     /// Like [`wake_for_proposal`](Self::wake_for_proposal), but without a round trip if the pings vouch for this leader.
     pub(super) async fn wake_for_command(&self, term: Term) {
-        self.quiescence.proposals.fetch_add(1, Ordering::SeqCst);
-        if !self.is_quiet() {
+        if !self.note_proposal() {
             return;
         }
         let claimed_at = *self.quiescence.confirmed_at.lock();

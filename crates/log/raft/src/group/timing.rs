@@ -89,6 +89,13 @@ impl Timing {
         known.and_then(RoundTrip::current).unwrap_or_default()
     }
 
+    /// The round trip to the nearest peer. Zero if none responds.
+    pub(crate) fn shortest_round_trip(&self) -> Duration {
+        let round_trips = self.round_trips.lock();
+        let known = round_trips.values().filter_map(RoundTrip::current);
+        known.min().unwrap_or_default()
+    }
+
     /// The time in which this node gets responses from a majority of these voters. One slow node does not add to it, so the
     /// others replace it if it leads.
     pub(crate) fn majority_round_trip(&self, voters: &[NodeId]) -> Duration {

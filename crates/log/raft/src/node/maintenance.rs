@@ -70,6 +70,8 @@ impl RaftNode {
                 stalled.as_secs()
             ));
         }
+        self.storage
+            .set_round_trip(self.timing.shortest_round_trip());
         storage_conditions::update(&self.storage, self.conditions());
         if !self.storage.damaged_groups().is_empty() {
             // A replica that serves with damage may have got enough peers to be rebuilt.

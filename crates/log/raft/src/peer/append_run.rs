@@ -5,12 +5,13 @@
 //! moment while the follower has no reader, and is dropped if entries follow.
 
 use std::collections::VecDeque;
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use flotilla_net::WakeGate;
 use flotilla_types::RaftGroupId;
 use futures::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
@@ -39,6 +40,7 @@ type Request = AppendEntriesRequest<TypeConfig>;
 /// Sends requests while the window has capacity, and returns the responses in order.
 pub(super) struct AppendRun<S> {
     input: S,
+    input_gate: WakeGate,
     input_ended: bool,
     link: Arc<PeerLink>,
     /// Either `Append` or `Heartbeat`.
@@ -75,6 +77,7 @@ impl<S: Stream<Item = Request> + Unpin> AppendRun<S> {
     ) -> Self {
         Self {
             input,
+            input_gate: WakeGate::default(),
             input_ended: false,
             readers: link.data.watch_readers(),
             link,
@@ -103,10 +106,14 @@ impl<S: Stream<Item = Request> + Unpin> AppendRun<S> {
                 return None;
             }
             let is_holding = self.held.is_some();
+            let next_request = poll_fn(|context| {
+                self.input_gate
+                    .poll(context, |context| self.input.poll_next_unpin(context))
+            });
             tokio::select! {
                 biased;
                 response = first_response(&mut self.window, self.response_timer.as_mut()) => return Some(self.on_response(response)),
-                request = self.input.next(), if may_send => match request {
+                request = next_request, if may_send => match request {
                     Some(request) if self.is_unhurried && request.entries.is_empty() => self.hold(request),
                     Some(request) => {
                         self.held = None;

@@ -4,19 +4,19 @@
 //! the callers. When the connection fails, all pending requests fail immediately, and the task reconnects until the
 //! connection is dropped. The total size of the requests is limited: callers wait until there is capacity.
 
-use std::collections::HashMap;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flotilla_net::Conditions;
 use flotilla_net::memory::budget;
+use flotilla_net::{Conditions, when_woken};
 use flotilla_protocol::Pieces;
 use flotilla_protocol::internal::Hello;
 use flotilla_types::{NodeId, RaftGroupId};
 use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 
@@ -91,7 +91,7 @@ struct Shared {
     state: watch::Sender<LinkState>,
     /// Changes when the peer announces a reader.
     readers: watch::Sender<()>,
-    waiting: Mutex<HashMap<u64, Waiting>>,
+    waiting: Mutex<FxHashMap<u64, Waiting>>,
     /// The greeting of the peer, or why the greetings failed. `None` if the peer was not reached.
     greeting: Mutex<Option<Result<Hello, String>>>,
 }
@@ -228,7 +228,7 @@ impl PeerConnection {
 impl PendingResponse {
     pub(crate) async fn within(mut self, timeout: Duration) -> Result<Bytes, ConnectionError> {
         let deadline = Instant::now() + timeout;
-        let timer = std::pin::pin!(tokio::time::sleep_until(deadline));
+        let timer = pin!(tokio::time::sleep_until(deadline));
         let response = self.until(deadline, timer).await;
         response.map(|frame| frame.body)
     }
@@ -307,7 +307,7 @@ async fn run(mut dialer: Dialer, mut queued: FrameQueue, shared: Arc<Shared>) {
         match opened {
             Ok(Ok((hello, reader, writer))) => {
                 attempt = 0;
-                let parted = dialer.credentials.affiliation.parted_from(hello.founding);
+                let parted = pin!(dialer.credentials.affiliation.parted_from(hello.founding));
                 *shared.greeting.lock() = Some(Ok(hello));
                 error_log.end(&dialer);
                 tracing::debug!(peer = %dialer.peer, connection = ?dialer.kind, "connected to a peer");
@@ -319,7 +319,7 @@ async fn run(mut dialer: Dialer, mut queued: FrameQueue, shared: Arc<Shared>) {
                 let batcher = WriteBatcher::new(&mut queued, delay);
                 let ended = tokio::select! {
                     biased;
-                    () = parted => Ok(()),
+                    () = when_woken(parted) => Ok(()),
                     ended = serve(batcher, reader, writer, &shared) => ended,
                 };
                 shared.fail_all(dialer.peer);
@@ -416,9 +416,10 @@ async fn serve(
         }
         Ok(())
     };
+    tokio::pin!(sending, receiving);
     tokio::select! {
-        ended = sending => ended,
-        ended = receiving => ended,
+        ended = when_woken(sending) => ended,
+        ended = when_woken(receiving) => ended,
     }
 }
 

@@ -1,39 +1,58 @@
 //! A run of appends that a leader sends to one replica on this node.
+//!
+//! The task of the connection passes each append to the group. The task of the run wakes up only to respond.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::FutureExt;
+use futures::future::{BoxFuture, MaybeDone, maybe_done};
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
 
 use super::frame::{Frame, OutgoingFrame};
 use super::message::{Reply, RequestError};
 use super::queue::FrameSender;
+use crate::group::Group;
 use crate::machine::PartitionCell;
 use crate::replica::{GroupTable, Replica};
 use crate::type_config::TypeConfig;
 
-/// Maximum number of waiting appends of one group. It is greater than the window of a sender, so the queue is never
-/// full.
+/// Maximum number of appends of one group without a response. It is greater than the window of a sender.
 const APPENDS_WAITING_MAX: usize = 64;
 /// A replica expects a reader for this long after the last one. A consumer does not wait while it sends records.
 const READER_MEMORY: Duration = Duration::from_secs(1);
 
-/// Boxed, because a channel always has room for many.
-type Request = Box<AppendEntriesRequest<TypeConfig>>;
-/// The frames that the group has not responded to yet, in order.
-type Pending = Mutex<VecDeque<Frame>>;
+type Request = AppendEntriesRequest<TypeConfig>;
 
-/// The run ends when this is dropped.
+/// When this is dropped, the run responds to the appends that it has, and ends.
 pub(super) struct IncomingAppends {
     pub(super) id: u64,
-    requests: mpsc::Sender<Request>,
-    pending: Arc<Pending>,
+    window: Arc<Mutex<Window>>,
+}
+
+/// The appends without a response, in order.
+struct Window {
+    appends: VecDeque<Append>,
+    target: Target,
+    /// That of the task of the run.
+    waker: Waker,
+    is_closed: bool,
+}
+
+enum Target {
+    /// The requests wait until the replica of a new group is opened.
+    Awaited(Vec<(Frame, Request)>),
+    Open(Group),
+}
+
+struct Append {
+    frame: Frame,
+    reply: MaybeDone<BoxFuture<'static, Reply>>,
 }
 
 /// Decides whether the leader may hold back the commit position.
@@ -52,20 +71,23 @@ impl IncomingAppends {
         groups: Arc<GroupTable>,
         responses: FrameSender,
     ) -> (Self, impl Future<Output = ()> + Send + use<>) {
-        let (requests, input) = mpsc::channel(APPENDS_WAITING_MAX);
-        let pending = Arc::<Pending>::default();
+        let window = Arc::new(Mutex::new(Window {
+            appends: VecDeque::new(),
+            target: Target::Awaited(Vec::new()),
+            waker: Waker::noop().clone(),
+            is_closed: false,
+        }));
         let run = Self {
             id: first.append_stream,
-            requests,
-            pending: pending.clone(),
+            window: window.clone(),
         };
         let group = first.group;
         let serving = async move {
-            match groups.wait_for_new(group).await {
-                Some(replica) => append_all(&replica, input, &pending, &responses).await,
-                None => drop(input),
+            if let Some(replica) = groups.wait_for_new(group).await {
+                window.lock().open(replica.group());
+                respond_to_all(&replica, &window, &responses).await;
             }
-            let rest = std::mem::take(&mut *pending.lock());
+            let rest = window.lock().end();
             for frame in rest {
                 let reply = Reply::Refused(RequestError::StreamEnded);
                 // If the connection is closed, the peer has already cancelled the request.
@@ -76,18 +98,87 @@ impl IncomingAppends {
     }
 
     /// Returns false if the run has ended. The caller must then respond.
-    pub(super) fn push(&self, frame: &Frame, request: AppendEntriesRequest<TypeConfig>) -> bool {
-        let mut pending = self.pending.lock();
-        let is_taken = self.requests.try_send(Box::new(request)).is_ok();
-        if is_taken {
-            pending.push_back(frame.address());
+    pub(super) fn push(&self, frame: &Frame, request: Request) -> bool {
+        let mut window = self.window.lock();
+        let has_room = !window.is_closed && window.len() < APPENDS_WAITING_MAX;
+        if has_room {
+            window.submit(frame.address(), request);
         }
-        is_taken
+        has_room
     }
 
     /// Whether every append has its response.
     pub(super) fn is_drained(&self) -> bool {
-        self.pending.lock().is_empty()
+        self.window.lock().len() == 0
+    }
+}
+
+impl Drop for IncomingAppends {
+    fn drop(&mut self) {
+        let mut window = self.window.lock();
+        window.is_closed = true;
+        window.waker.wake_by_ref();
+    }
+}
+
+impl Window {
+    fn len(&self) -> usize {
+        match &self.target {
+            Target::Awaited(early) => early.len(),
+            Target::Open(_) => self.appends.len(),
+        }
+    }
+
+    fn open(&mut self, group: &Group) {
+        let target = std::mem::replace(&mut self.target, Target::Open(group.clone()));
+        if let Target::Awaited(early) = target {
+            for (frame, request) in early {
+                self.submit(frame, request);
+            }
+        }
+    }
+
+    /// The first poll of an append puts it into the queue of the group, so they keep their order. If that queue is full, a later
+    /// one can get there first. The group then reports a conflict, and the leader sends both again.
+    fn submit(&mut self, frame: Frame, request: Request) {
+        let group = match &mut self.target {
+            Target::Awaited(early) => return early.push((frame, request)),
+            Target::Open(group) => group.clone(),
+        };
+        let appending = async move {
+            let result = group.raft.append_entries(request).await;
+            result.map_or(Reply::Refused(RequestError::Stopped), Reply::from)
+        };
+        let mut reply = maybe_done(appending.boxed());
+        let mut context = Context::from_waker(&self.waker);
+        if reply.poll_unpin(&mut context).is_ready() {
+            self.waker.wake_by_ref();
+        }
+        self.appends.push_back(Append { frame, reply });
+    }
+
+    /// `None` after the last append.
+    fn poll_reply(&mut self, context: &mut Context<'_>) -> Poll<Option<(Frame, Reply)>> {
+        self.waker.clone_from(context.waker());
+        let is_done = |append: &mut Append| append.reply.poll_unpin(context).is_ready();
+        match self.appends.pop_front_if(is_done) {
+            Some(Append {
+                frame,
+                reply: MaybeDone::Done(reply),
+            }) => Poll::Ready(Some((frame, reply))),
+            _ if self.is_closed && self.appends.is_empty() => Poll::Ready(None),
+            _ => Poll::Pending,
+        }
+    }
+
+    /// Returns the frames that have no response.
+    fn end(&mut self) -> Vec<Frame> {
+        self.is_closed = true;
+        // The connection keeps an ended run for a while, which must not keep the group.
+        match std::mem::replace(&mut self.target, Target::Awaited(Vec::new())) {
+            Target::Awaited(early) => early.into_iter().map(|(frame, _)| frame).collect(),
+            Target::Open(_) => self.appends.drain(..).map(|append| append.frame).collect(),
+        }
     }
 }
 
@@ -129,32 +220,21 @@ impl<'a> Readers<'a> {
     }
 }
 
-async fn append_all(
-    replica: &Replica,
-    input: mpsc::Receiver<Request>,
-    pending: &Pending,
-    responses: &FrameSender,
-) {
+/// Ends with the first append that fails.
+async fn respond_to_all(replica: &Replica, window: &Mutex<Window>, responses: &FrameSender) {
     let group = replica.group();
-    let input = ReceiverStream::new(input).map(|request| *request);
-    let mut results = std::pin::pin!(group.raft.stream_append(input));
     let mut readers = Readers::of(replica);
-    loop {
+    let mut has_failed = false;
+    while !has_failed {
         let response = tokio::select! {
             biased;
-            result = results.next() => {
-                let reply = match result {
-                    Some(Ok(result)) => Reply::from(result),
-                    Some(Err(_)) => Reply::Refused(RequestError::Stopped),
-                    None => return,
-                };
+            next = poll_fn(|context| window.lock().poll_reply(context)) => {
+                let Some((frame, reply)) = next else { return };
                 if reply.accepts_leader() {
                     group.election.note_append();
                 }
                 group.wake();
-                let Some(frame) = pending.lock().pop_front() else {
-                    return;
-                };
+                has_failed = !matches!(reply, Reply::Matched(_));
                 let mut response = frame.reply_to(reply.encode());
                 readers.mark(&mut response);
                 response

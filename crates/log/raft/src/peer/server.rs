@@ -1,15 +1,17 @@
 //! Accepts and serves the connections of other nodes.
 
-use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use flotilla_net::when_woken;
 use flotilla_state::limits::NODE_REPLICAS_MAX;
 use flotilla_storage::Storage;
 use flotilla_types::{Defect, NodeId, RaftGroupId};
 use futures::future::BoxFuture;
 use openraft::raft::VoteRequest;
+use rustc_hash::FxHashMap;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
@@ -74,7 +76,12 @@ impl PeerServer {
     /// if it has one. A peer that claims to be another node is refused.
     pub async fn serve(&self, stream: impl PeerStream, proven: Option<NodeId>) {
         let served = self.run(Box::new(stream), proven);
-        self.closing.run_until_cancelled(served).await;
+        let closed = pin!(self.closing.cancelled());
+        tokio::select! {
+            biased;
+            () = when_woken(closed) => {}
+            () = served => {}
+        }
     }
 
     fn run(&self, stream: Stream, proven: Option<NodeId>) -> BoxFuture<'_, ()> {
@@ -99,9 +106,10 @@ impl PeerServer {
                 }
             };
             tracing::debug!(%peer, "a peer has connected");
+            let parted = pin!(self.credentials.affiliation.parted_from(founding));
             let ended = tokio::select! {
                 biased;
-                () = self.credentials.affiliation.parted_from(founding) => Ok(()),
+                () = when_woken(parted) => Ok(()),
                 ended = self.serve_requests(peer, reader, writer) => ended,
             };
             match ended {
@@ -127,7 +135,7 @@ impl PeerServer {
             credentials: self.credentials.clone(),
             storage: self.storage.clone(),
             responses,
-            appends: HashMap::new(),
+            appends: FxHashMap::default(),
             snapshot: None,
             tasks: JoinSet::new(),
         };
@@ -151,10 +159,12 @@ impl PeerServer {
                     .map_err(|_| WireError::Silent)??;
             }
         };
+        let receiving = connection.run(reader);
+        tokio::pin!(receiving, responding);
         // No task outlives the connection.
         tokio::select! {
-            ended = connection.run(reader) => ended,
-            ended = responding => ended,
+            ended = when_woken(receiving) => ended,
+            ended = when_woken(responding) => ended,
         }
     }
 }
@@ -167,7 +177,7 @@ struct Connection {
     credentials: Arc<Credentials>,
     storage: Storage,
     responses: FrameSender,
-    appends: HashMap<RaftGroupId, IncomingAppends>,
+    appends: FxHashMap<RaftGroupId, IncomingAppends>,
     snapshot: Option<IncomingSnapshot>,
     /// The requests in progress. They end with the connection.
     tasks: JoinSet<()>,
@@ -209,6 +219,9 @@ impl Connection {
         if is_repeated && !has_priority(frame.group) && self.tasks.len() >= BACKLOG_MAX {
             self.refuse(&frame, RequestError::Stopped);
             return Ok(());
+        }
+        if self.continues_run(&frame) {
+            return self.on_append(&frame);
         }
         let Some(replica) = self.groups.get(frame.group) else {
             return self.on_unknown_group(frame);
@@ -260,6 +273,13 @@ impl Connection {
                 value: frame.kind as u64,
             }),
         }
+    }
+
+    /// Such an append needs no lookup, because its run has the replica, and ends when the replica stops.
+    fn continues_run(&self, frame: &Frame) -> bool {
+        let current = self.appends.get(&frame.group);
+        matches!(frame.kind, FrameKind::Append | FrameKind::Commit)
+            && current.is_some_and(|run| run.id == frame.append_stream)
     }
 
     /// The first requests of a new group wait for its replica. All others are refused.

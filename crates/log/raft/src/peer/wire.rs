@@ -38,6 +38,8 @@ pub(super) const PREFACE: &[u8; 8] = b"FLOTILLA";
 const SMALL_BYTES_MAX: usize = 8 << 10;
 /// Size of the memory that smaller frames share.
 const SHARED_BYTES: usize = 32 << 10;
+/// A write begins with this much memory, so that it need not grow with each field. The allocator is fastest up to this size.
+const WRITE_BYTES_USUAL: usize = 1 << 10;
 /// Maximum size of the body of a frame. It has space for one entry of the maximum size and the other fields.
 const BODY_BYTES_MAX: usize = GRPC_MESSAGE_BYTES_MAX - (64 << 10);
 /// Maximum size of the greeting of a peer that is not authenticated yet.
@@ -202,8 +204,15 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
 }
 
 /// Frames that are written together.
-#[derive(Default)]
 pub(crate) struct Frames(PiecesWriter);
+
+impl Default for Frames {
+    fn default() -> Self {
+        let mut pieces = PiecesWriter::default();
+        pieces.small().reserve(WRITE_BYTES_USUAL);
+        Self(pieces)
+    }
+}
 
 impl Frames {
     pub(crate) fn push(&mut self, frame: OutgoingFrame) {

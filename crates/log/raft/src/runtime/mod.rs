@@ -1,8 +1,6 @@
-//! The async runtime of openraft: tokio, with channels that are small while they are empty.
-//!
-//! A channel of tokio allocates room for 32 messages at once, and keeps several such blocks. For the four channels of an
-//! idle replica, this is 22 KB or more. With boxed messages it is 1 KB.
+//! The async runtime of openraft: tokio, with channels that are small and cheap while they are empty.
 
+mod mpsc;
 mod watch;
 
 use std::future::poll_fn;
@@ -10,23 +8,14 @@ use std::task::Poll;
 use std::time::Duration;
 
 use flotilla_net::essential;
-use futures::{FutureExt, TryFutureExt};
-use openraft_rt::{
-    AsyncRuntime, Mpsc, MpscReceiver, MpscSender, MpscWeakSender, OptionalSend, SendError,
-    TryRecvError,
-};
+use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{TokioInstant, TokioMutex, TokioOneshot, TokioRuntime};
-use tokio::sync::mpsc;
 
+use self::mpsc::SmallMpsc;
 use self::watch::SmallWatch;
 
 #[derive(Debug)]
 pub(crate) struct Runtime(TokioRuntime);
-
-pub(crate) struct BoxingMpsc;
-pub(crate) struct Sender<T>(mpsc::Sender<Box<T>>);
-pub(crate) struct WeakSender<T>(mpsc::WeakSender<Box<T>>);
-pub(crate) struct Receiver<T>(mpsc::Receiver<Box<T>>);
 
 /// How often a task that collects work for one system call lets the others run, as long as they add more.
 pub(crate) const COLLECTING_PASSES_MAX: usize = 3;
@@ -53,7 +42,7 @@ impl AsyncRuntime for Runtime {
     type TimeoutError = tokio::time::error::Elapsed;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
     type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
-    type Mpsc = BoxingMpsc;
+    type Mpsc = SmallMpsc;
     type Watch = SmallWatch;
     type Oneshot = TokioOneshot;
     type Mutex<T: OptionalSend + 'static> = TokioMutex<T>;
@@ -105,56 +94,12 @@ impl AsyncRuntime for Runtime {
     }
 }
 
-impl Mpsc for BoxingMpsc {
-    type Sender<T: OptionalSend> = Sender<T>;
-    type Receiver<T: OptionalSend> = Receiver<T>;
-    type WeakSender<T: OptionalSend> = WeakSender<T>;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    fn channel<T: OptionalSend>(capacity: usize) -> (Sender<T>, Receiver<T>) {
-        let (sender, receiver) = mpsc::channel(capacity);
-        (Sender(sender), Receiver(receiver))
-    }
-}
-
-impl<T> Clone for Sender<T> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone())
-    }
-}
-
-impl<T: OptionalSend> MpscSender<BoxingMpsc, T> for Sender<T> {
-    fn send(&self, message: T) -> impl Future<Output = Result<(), SendError<T>>> + OptionalSend {
-        let sending = self.0.send(Box::new(message));
-        sending.map_err(|refused| SendError(*refused.0))
-    }
-
-    fn downgrade(&self) -> WeakSender<T> {
-        WeakSender(self.0.downgrade())
-    }
-}
-
-impl<T> Clone for WeakSender<T> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone())
-    }
-}
-
-impl<T: OptionalSend> MpscWeakSender<BoxingMpsc, T> for WeakSender<T> {
-    fn upgrade(&self) -> Option<Sender<T>> {
-        self.0.upgrade().map(Sender)
-    }
-}
-
-impl<T: OptionalSend> MpscReceiver<T> for Receiver<T> {
-    fn recv(&mut self) -> impl Future<Output = Option<T>> + OptionalSend {
-        self.0.recv().map(|message| Some(*message?))
-    }
-
-    fn try_recv(&mut self) -> Result<T, TryRecvError> {
-        match self.0.try_recv() {
-            Ok(message) => Ok(*message),
-            Err(mpsc::error::TryRecvError::Empty) => Err(TryRecvError::Empty),
-            Err(mpsc::error::TryRecvError::Disconnected) => Err(TryRecvError::Disconnected),
-        }
+    #[test]
+    fn runtime_passes_the_conformance_suite_of_openraft() {
+        openraft_rt::testing::Suite::<Runtime>::test_all();
     }
 }

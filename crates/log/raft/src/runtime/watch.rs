@@ -1,17 +1,23 @@
-//! The watch channel of openraft, with one list of waiting receivers.
+//! The watch channel of openraft, whose receivers stay registered until the next change.
 //!
-//! The channel of tokio spreads its receivers over eight lists, and locks each of them for each value. openraft sends
-//! several values for each entry, to channels that have one or two receivers.
+//! For each entry, a leader polls dozens of watches that have not changed, and cancels these waits again. With the channel of
+//! tokio, each of them takes a lock twice. Here it reads one number. In return, a cancelled wait can cause one needless wake-up.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::task::{Context, Poll, Waker, ready};
 
 use openraft_rt::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft_rt::{OptionalSend, OptionalSync};
-use parking_lot::{RwLock, RwLockReadGuard};
-use tokio::sync::Notify;
-use tokio::task::coop::cooperative;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use smallvec::SmallVec;
+use tokio::task::coop::poll_proceed;
+
+/// The lowest bit of a state. The other bits count the changes.
+const CLOSED: u64 = 1;
+const ONE_CHANGE: u64 = 2;
 
 pub(crate) struct SmallWatch;
 
@@ -19,16 +25,34 @@ pub(crate) struct Sender<T>(Arc<Shared<T>>);
 
 pub(crate) struct Receiver<T> {
     shared: Arc<Shared<T>>,
+    /// A state without [`CLOSED`].
     seen_version: u64,
+    registration: Option<Registration>,
+}
+
+/// Says that the waker is among the waiters for as long as the channel has this state.
+struct Registration {
+    state: u64,
+    key: u64,
+    waker: Waker,
 }
 
 struct Shared<T> {
     value: RwLock<T>,
-    /// Increases only while `value` is locked for writing.
-    version: AtomicU64,
+    /// Changes only while `waiters` is locked and emptied. A change is counted only while `value` is locked for writing.
+    state: AtomicU64,
+    waiters: Mutex<Waiters>,
     sender_count: AtomicUsize,
     receiver_count: AtomicUsize,
-    changed: Notify,
+}
+
+/// A leader has one waiter for each follower.
+type Wakers = SmallVec<[(u64, Waker); 2]>;
+
+#[derive(Default)]
+struct Waiters {
+    wakers: Wakers,
+    next_key: u64,
 }
 
 impl Watch for SmallWatch {
@@ -39,13 +63,32 @@ impl Watch for SmallWatch {
     fn channel<T: OptionalSend + OptionalSync>(init: T) -> (Self::Sender<T>, Self::Receiver<T>) {
         let shared = Arc::new(Shared {
             value: RwLock::new(init),
-            version: AtomicU64::new(0),
+            state: AtomicU64::new(0),
+            waiters: Mutex::default(),
             sender_count: AtomicUsize::new(1),
             receiver_count: AtomicUsize::new(0),
-            changed: Notify::new(),
         });
         let receiver = Receiver::new(&shared, 0);
         (Sender(shared), receiver)
+    }
+}
+
+impl<T> Shared<T> {
+    fn version(&self) -> u64 {
+        self.state.load(SeqCst) & !CLOSED
+    }
+
+    /// Returns the waiters. The caller wakes them when it holds no lock.
+    fn advance(&self, step: u64) -> Wakers {
+        let mut waiters = self.waiters.lock();
+        self.state.fetch_add(step, SeqCst);
+        std::mem::take(&mut waiters.wakers)
+    }
+}
+
+fn wake(wakers: Wakers) {
+    for (_, waker) in wakers {
+        waker.wake();
     }
 }
 
@@ -59,7 +102,7 @@ impl<T> Clone for Sender<T> {
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
         if self.0.sender_count.fetch_sub(1, SeqCst) == 1 {
-            self.0.changed.notify_waiters();
+            wake(self.0.advance(CLOSED));
         }
     }
 }
@@ -85,9 +128,9 @@ impl<T: OptionalSend + OptionalSync> WatchSender<SmallWatch, T> for Sender<T> {
         if !modify(&mut value) {
             return false;
         }
-        self.0.version.fetch_add(1, SeqCst);
+        let wakers = self.0.advance(ONE_CHANGE);
         drop(value);
-        self.0.changed.notify_waiters();
+        wake(wakers);
         true
     }
 
@@ -96,7 +139,7 @@ impl<T: OptionalSend + OptionalSync> WatchSender<SmallWatch, T> for Sender<T> {
     }
 
     fn subscribe(&self) -> <SmallWatch as Watch>::Receiver<T> {
-        Receiver::new(&self.0, self.0.version.load(SeqCst))
+        Receiver::new(&self.0, self.0.version())
     }
 }
 
@@ -106,6 +149,51 @@ impl<T> Receiver<T> {
         Self {
             shared: Arc::clone(shared),
             seen_version,
+            registration: None,
+        }
+    }
+
+    fn poll_changed(&mut self, context: &mut Context<'_>) -> Poll<Result<(), RecvError>> {
+        loop {
+            let state = self.shared.state.load(SeqCst);
+            if state != self.seen_version {
+                // A receiver that always finds a change must let other tasks run.
+                ready!(poll_proceed(context)).made_progress();
+                let seen_before = std::mem::replace(&mut self.seen_version, state & !CLOSED);
+                let has_changed = self.seen_version != seen_before;
+                return Poll::Ready(has_changed.then_some(()).ok_or(RecvError(())));
+            }
+            let is_registered = self.registration.as_ref().is_some_and(|registration| {
+                registration.state == state && registration.waker.will_wake(context.waker())
+            });
+            if is_registered || self.register(state, context.waker()) {
+                return Poll::Pending;
+            }
+        }
+    }
+
+    /// Returns false if the channel has left this state.
+    fn register(&mut self, state: u64, waker: &Waker) -> bool {
+        self.unregister();
+        let mut waiters = self.shared.waiters.lock();
+        if self.shared.state.load(SeqCst) != state {
+            return false;
+        }
+        let key = waiters.next_key;
+        waiters.next_key += 1;
+        waiters.wakers.push((key, waker.clone()));
+        let waker = waker.clone();
+        self.registration = Some(Registration { state, key, waker });
+        true
+    }
+
+    fn unregister(&mut self) {
+        // The registration keeps the task alive, so none is dropped under the lock.
+        if let Some(registration) = self.registration.take()
+            && registration.state == self.shared.state.load(SeqCst)
+        {
+            let mut waiters = self.shared.waiters.lock();
+            waiters.wakers.retain(|(key, _)| *key != registration.key);
         }
     }
 }
@@ -118,15 +206,14 @@ impl<T> Clone for Receiver<T> {
 
 impl<T> Drop for Receiver<T> {
     fn drop(&mut self) {
+        self.unregister();
         self.shared.receiver_count.fetch_sub(1, SeqCst);
     }
 }
 
 impl<T: OptionalSend + OptionalSync> WatchReceiver<SmallWatch, T> for Receiver<T> {
-    async fn changed(&mut self) -> Result<(), RecvError> {
-        let waiting = self.shared.wait_for_newer(self.seen_version);
-        self.seen_version = cooperative(waiting).await?;
-        Ok(())
+    fn changed(&mut self) -> impl Future<Output = Result<(), RecvError>> + Send {
+        poll_fn(move |context| self.poll_changed(context))
     }
 
     fn borrow_watched(&self) -> <SmallWatch as Watch>::Ref<'_, T> {
@@ -135,28 +222,8 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<SmallWatch, T> for Receiver<T
 
     fn borrow_and_update(&mut self) -> <SmallWatch as Watch>::Ref<'_, T> {
         let value = self.shared.value.read();
-        self.seen_version = self.shared.version.load(SeqCst);
+        self.seen_version = self.shared.version();
         value
-    }
-}
-
-impl<T> Shared<T> {
-    /// Returns the new version. It is safe to cancel this call.
-    async fn wait_for_newer(&self, seen_version: u64) -> Result<u64, RecvError> {
-        loop {
-            // It receives all notifications from now on, also before it is polled.
-            let notified = self.changed.notified();
-            // Read before the version, so that the last value of the last sender is not missed.
-            let is_closed = self.sender_count.load(SeqCst) == 0;
-            let version = self.version.load(SeqCst);
-            if version != seen_version {
-                return Ok(version);
-            }
-            if is_closed {
-                return Err(RecvError(()));
-            }
-            notified.await;
-        }
     }
 }
 
@@ -198,5 +265,59 @@ mod tests {
         other.send(7).unwrap();
         drop(other);
         assert_eq!(receiving.await.unwrap(), 7);
+    }
+
+    #[test]
+    fn receiver_has_at_most_one_waker_and_leaves_none() {
+        let (sender, receiver) = SmallWatch::channel(0_u32);
+        let waker_count = || sender.0.waiters.lock().wakers.len();
+        let mut copy = receiver.clone();
+        for _ in 0..3 {
+            let waker = futures::task::waker(Arc::new(Unheard));
+            assert!(
+                copy.poll_changed(&mut Context::from_waker(&waker))
+                    .is_pending()
+            );
+            assert_eq!(waker_count(), 1);
+        }
+        drop(copy);
+        assert_eq!(waker_count(), 0);
+    }
+
+    struct Unheard;
+
+    impl futures::task::ArcWake for Unheard {
+        fn wake_by_ref(_: &Arc<Self>) {}
+    }
+
+    /// Each side waits for the other, so one lost wake-up stops both.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn threads_that_take_turns_lose_no_wake_up() {
+        const ROUNDS: u32 = 20_000;
+        let (asking, asked) = SmallWatch::channel(0_u32);
+        let mut echoes = Vec::new();
+        for _ in 0..3 {
+            let (answering, answered) = SmallWatch::channel(0_u32);
+            let mut asked = asked.clone();
+            echoes.push(answered);
+            tokio::spawn(async move {
+                while asked.changed().await.is_ok() {
+                    let round = *asked.borrow_and_update();
+                    answering.send(round).unwrap();
+                }
+            });
+        }
+        let taking_turns = async {
+            for round in 1..=ROUNDS {
+                asking.send(round).unwrap();
+                for echo in &mut echoes {
+                    // Replaces the waker of the last round.
+                    let _ = echo.changed().now_or_never();
+                    echo.wait_until_ge(&round).await.unwrap();
+                }
+            }
+        };
+        let timeout = std::time::Duration::from_secs(60);
+        assert!(tokio::time::timeout(timeout, taking_turns).await.is_ok());
     }
 }

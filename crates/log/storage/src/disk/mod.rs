@@ -11,11 +11,13 @@ mod sim;
 use std::fmt::Debug;
 use std::fs::File;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 pub(crate) use read_only::ReadOnlyDisk;
 pub use real::RealDisk;
+pub(crate) use real::prefetch;
 pub use sim::{CrashStyle, Fault, SimDisk};
 
 /// A file system.
@@ -49,6 +51,8 @@ pub trait DiskFile: Debug + Send + Sync {
     fn read_cached_at(&self, _position: u64, _buffer: &mut [u8]) -> bool {
         false
     }
+    /// Starts to read a range into the page cache, and does not wait for it.
+    fn prefetch(&self, _bytes: Range<u64>) {}
     /// The file of the operating system, if there is one.
     fn share(&self) -> Option<Arc<File>> {
         None

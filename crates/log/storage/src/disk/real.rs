@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -95,6 +96,10 @@ impl DiskFile for RealFile {
         rustix::io::preadv2(&self.0, &mut parts, position, flags) == Ok(bytes)
     }
 
+    fn prefetch(&self, bytes: Range<u64>) {
+        prefetch(&self.0, bytes);
+    }
+
     fn share(&self) -> Option<Arc<File>> {
         Some(Arc::clone(&self.0))
     }
@@ -123,3 +128,21 @@ impl DiskFile for RealFile {
         Ok(self.0.metadata()?.len())
     }
 }
+
+/// Starts to read a range into the page cache, and does not wait for it. It costs more than the kernel's own reading ahead.
+#[cfg(target_os = "linux")]
+pub(crate) fn prefetch(file: &File, bytes: Range<u64>) {
+    use rustix::fs::{Advice, fadvise};
+
+    // Linux shortens a request to a limit of the device, which is often this.
+    const STEP_BYTES: usize = 128 << 10;
+    for start in bytes.clone().step_by(STEP_BYTES) {
+        let length = std::num::NonZeroU64::new((bytes.end - start).min(STEP_BYTES as u64));
+        if let Err(error) = fadvise(file, start, length, Advice::WillNeed) {
+            return tracing::debug!(%error, "cannot prefetch a file");
+        }
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn prefetch(_: &File, _: Range<u64>) {}

@@ -1,6 +1,6 @@
 //! The handle to the journal.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -70,7 +70,7 @@ impl Journal {
         let chain = recover(&config, &*disk, &names, &spares)?;
         let groups = chain.replay.finish(&chain.files)?;
         let recovered = describe(&groups);
-        let groups: HashMap<_, _> = groups
+        let groups = groups
             .into_iter()
             .map(|(id, index)| (id, Arc::new(Group::new(id, index))))
             .collect();
@@ -103,6 +103,10 @@ impl Journal {
 
     pub(crate) fn start_write(&self) {
         self.queue.wake();
+    }
+
+    pub(crate) fn set_sync_interval(&self, interval: Duration) {
+        *self.shared.sync_interval.lock() = interval;
     }
 
     fn append_with(

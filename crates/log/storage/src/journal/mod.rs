@@ -31,6 +31,7 @@ mod format;
 mod group;
 mod handle;
 mod mutation;
+mod prefetch;
 mod queue;
 mod read;
 mod recovery;
@@ -40,6 +41,7 @@ mod scan;
 mod shared;
 mod slowness;
 mod spares;
+mod sync_pace;
 mod table;
 mod writer;
 

@@ -16,6 +16,7 @@ use super::file::ExpectedFrame;
 use super::format::{FileSequence, FrameHeader};
 use super::group::{Group, GroupIndex, Place};
 use super::handle::Journal;
+use super::prefetch::Prefetch;
 use super::shared::Shared;
 use crate::buffers::SHARED_BYTES_MAX;
 use crate::entry::{EntryKind, LogEntry};
@@ -166,7 +167,7 @@ impl Journal {
     }
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Wait {
     Never,
     ForDisk,
@@ -221,6 +222,7 @@ fn fetch(
 ) -> Result<Vec<LogEntry>, Miss> {
     let mut entries = Vec::with_capacity(plan.len());
     let mut rest = plan.as_slice();
+    let mut prefetched_end = 0;
     while let Some(next) = rest.first() {
         let taken = match &next.payload {
             Payload::Cached(payload) => {
@@ -229,13 +231,40 @@ fn fetch(
             }
             Payload::OnDisk { place, .. } => {
                 let piece = Piece::of(rest, *place);
-                piece.read(shared, group, wait, &mut entries)?;
+                let known = entries.len();
+                let is_scattered = piece.planned.len() < rest.len();
+                if wait == Wait::Never || !is_scattered || known < prefetched_end {
+                    piece.read(shared, group, wait, &mut entries)?;
+                } else if piece
+                    .read(shared, group, Wait::Never, &mut entries)
+                    .is_err()
+                {
+                    entries.truncate(known);
+                    prefetched_end = known + prefetch(shared, rest);
+                    piece.read(shared, group, wait, &mut entries)?;
+                }
                 piece.planned.len()
             }
         };
         rest = &rest[taken..];
     }
     Ok(entries)
+}
+
+/// Asks the disk for the next entries together, and returns their number.
+fn prefetch(shared: &Shared, planned: &[Planned]) -> usize {
+    let frames = planned.iter().map_while(|planned| match planned.payload {
+        Payload::Cached(_) => None,
+        Payload::OnDisk { place, bytes } => Some((place, bytes)),
+    });
+    let prefetch = Prefetch::covering(frames);
+    for (file, range) in prefetch.ranges {
+        let handle = shared.files.lock().handle(file).map(Arc::clone);
+        if let Some(handle) = handle {
+            handle.file.prefetch(range);
+        }
+    }
+    prefetch.frame_count
 }
 
 fn entry(planned: &Planned, payload: Bytes) -> LogEntry {

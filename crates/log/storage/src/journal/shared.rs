@@ -1,12 +1,12 @@
 //! The state that the handle and the writer share.
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flotilla_types::RaftGroupId;
 use parking_lot::{Mutex, RwLock};
+use rustc_hash::FxHashMap;
 
 use super::JournalConfig;
 use super::group::{Group, GroupIndex};
@@ -23,7 +23,7 @@ pub(crate) struct Shared {
     pub(crate) config: JournalConfig,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Arc<dyn MonotonicClock>,
-    pub(crate) groups: RwLock<HashMap<RaftGroupId, Arc<Group>>>,
+    pub(crate) groups: RwLock<FxHashMap<RaftGroupId, Arc<Group>>>,
     pub(crate) files: Mutex<FileTable>,
     pub(crate) spares: Spares,
     pub(crate) bytes_written: AtomicU64,
@@ -41,6 +41,8 @@ pub(crate) struct Shared {
     /// The writer must end soon, and no longer waits for disk space.
     pub(super) is_closing: AtomicBool,
     pub(super) slowness: Slowness,
+    /// Of frequent small writes.
+    pub(super) sync_interval: Mutex<Duration>,
 }
 
 /// The first failure, and its listeners.
@@ -67,7 +69,7 @@ impl Shared {
         disk: Arc<dyn Disk>,
         clock: Arc<dyn MonotonicClock>,
         spares: Spares,
-        groups: HashMap<RaftGroupId, Arc<Group>>,
+        groups: FxHashMap<RaftGroupId, Arc<Group>>,
         files: FileTable,
     ) -> Self {
         Self {
@@ -86,6 +88,7 @@ impl Shared {
             lacks_space: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
             slowness: Slowness::default(),
+            sync_interval: Mutex::default(),
         }
     }
 

@@ -19,6 +19,7 @@ use super::group::{Group, Latest, Place};
 use super::mutation::{Change, Done, Mutation, Released};
 use super::queue::{QueueReceiver, Received};
 use super::shared::Shared;
+use super::sync_pace::SyncPace;
 use crate::entry::EntryKind;
 use crate::error::{FileError, StorageError};
 use crate::life::Life;
@@ -45,6 +46,7 @@ pub(crate) struct Writer {
     /// The number of the last change of a batch whose completion has run.
     last_completed: u64,
     cache: CacheBudget,
+    pace: SyncPace,
     /// Requests to copy data forward that wait until changes in flight are durable.
     postponed: Vec<CopyRequest>,
     /// No watermark covers the last write yet.
@@ -78,6 +80,7 @@ impl Writer {
             chain,
             block: BlockBuilder::default(),
             batch: Vec::new(),
+            pace: SyncPace::default(),
             last_synced: 0,
             last_completed: 0,
             postponed: Vec::new(),
@@ -94,7 +97,10 @@ impl Writer {
         while !matches!(self.state, State::Closed) {
             let timeout = self.owes_watermark.then_some(WATERMARK_DELAY);
             match self.queue.receive(timeout) {
-                Received::Mutation(first) => self.process(first),
+                Received::Mutation(first) => {
+                    self.wait_for_more(&first);
+                    self.process(first);
+                }
                 Received::Nothing => self.write_watermark(),
                 Received::End => {
                     self.write_watermark();
@@ -139,6 +145,15 @@ impl Writer {
     pub(super) fn seal_recovery(&mut self) -> Result<(), FileError> {
         self.chain.write(&mut self.block)?;
         Ok(())
+    }
+
+    /// Lets further changes join a small write, if such writes are frequent.
+    fn wait_for_more(&self, first: &Mutation) {
+        let interval = *self.shared.sync_interval.lock();
+        let delay = self.pace.delay(interval, self.shared.clock.now());
+        if !delay.is_zero() && SyncPace::is_small(first.change.bytes()) {
+            thread::sleep(delay);
+        }
     }
 
     fn process(&mut self, first: Mutation) {
@@ -195,6 +210,9 @@ impl Writer {
     /// Makes the frames of the batch durable, and publishes their positions.
     fn write_block(&mut self) -> Result<(), StorageError> {
         self.wait_for_space()?;
+        let interval = *self.shared.sync_interval.lock();
+        self.pace
+            .note_write(self.block.block_bytes(), interval, self.shared.clock.now());
         let (file, frames) = self.chain.write(&mut self.block)?;
         self.owes_watermark = true;
         let mut frames = frames.iter();

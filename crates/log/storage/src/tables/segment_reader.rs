@@ -12,6 +12,7 @@ use bytes::Bytes;
 use flotilla_types::LogIndex;
 
 use crate::buffers::{Buffer, SHARED_BYTES_MAX};
+use crate::disk::prefetch;
 use crate::entry::LogEntry;
 use crate::located::{HEAD_BYTES, LENT_BYTES_MIN, Located};
 use crate::tables::EntryFamily;
@@ -154,24 +155,6 @@ fn expect_replay(file: &File) {
 
 #[cfg(not(target_os = "linux"))]
 fn expect_replay(_: &File) {}
-
-/// Starts to read a range into the page cache, and does not wait for it. It costs more than the kernel's own reading ahead.
-#[cfg(target_os = "linux")]
-fn prefetch(file: &File, bytes: Range<u64>) {
-    use rustix::fs::{Advice, fadvise};
-
-    // Linux shortens a request to a limit of the device, which is often this.
-    const STEP_BYTES: usize = 128 << 10;
-    for start in bytes.step_by(STEP_BYTES) {
-        let length = std::num::NonZeroU64::new(STEP_BYTES as u64);
-        if let Err(error) = fadvise(file, start, length, Advice::WillNeed) {
-            return tracing::debug!(%error, "cannot prefetch a segment");
-        }
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn prefetch(_: &File, _: Range<u64>) {}
 
 fn read_block(file: &File, block: Range<u64>) -> Option<Vec<u8>> {
     let mut bytes = vec![0; size_of_block(&block)?];

@@ -382,6 +382,9 @@ fn storage(checked: &Checked, memory: &MemoryConfig) -> Result<StorageConfig, Co
         open_files_max: u32::try_from(open_files_max).expect("invariant: its range is smaller"),
         scrub_bytes_per_second: checked.get(&settings::STORAGE_SCRUB_BYTES_PER_SECOND),
         erase_within: Duration::from_millis(checked.get(&settings::STORAGE_ERASE_WITHIN_MS)),
+        sync_interval_max: Duration::from_millis(
+            checked.get(&settings::STORAGE_SYNC_INTERVAL_MAX_MS),
+        ),
         scrub_interval: Duration::from_millis(checked.get(&settings::STORAGE_SCRUB_INTERVAL_MS)),
     };
     config.validate()?;

@@ -170,13 +170,14 @@ settings! {
     STORAGE_JOURNAL_FILE_BYTES: Number = Number::bytes(64 << 10, GIB), "storage.journal_file_bytes",
         default None,
         resolved |config| config.storage.journal_file_bytes,
-        "Size of one journal file. By default 64 MiB, or 1/64 of the volume if that is less. Journal space is \
-         freed one file at a time, so a small journal needs small files.";
+        "Size of one journal file. By default 64 MiB, or 1/64 of the volume if that is less (1/32 of that of \
+         storage.journal_dir). Journal space is freed one file at a time, so a small journal needs small files.";
     STORAGE_JOURNAL_BYTES_MAX: Number = Number::bytes(256 << 10, 1_024 * TIB),
         "storage.journal_bytes_max", default None,
         resolved |config| config.storage.journal_bytes_max,
         "Size limit of the journal. When the journal reaches it, the sealer also moves small runs of records out \
-         of the journal. By default 1 GiB, or 1/8 of the volume if that is less. The minimum is four journal files. \
+         of the journal. By default 1 GiB, or 1/8 of the volume if that is less (1/4 of that of \
+         storage.journal_dir). The minimum is four journal files. \
          A higher limit creates larger segments for partitions with few writes, a lower limit saves disk space.";
     STORAGE_JOURNAL_BYTES_KEPT: Number = Number::bytes(0, 1_024 * TIB),
         "storage.journal_bytes_kept", default None,
@@ -216,6 +217,10 @@ settings! {
     STORAGE_OPEN_FILES_MAX: Number = Number::count(64, 1 << 20), "storage.open_files_max",
         default Some(&"512"),
         "Maximum number of segment files that are open for reading. At most an eighth of the limit of open files is used.";
+    STORAGE_SYNC_INTERVAL_MAX_MS: Number = Number::milliseconds(0, 100),
+        "storage.sync_interval_max_ms", default Some(&"4"),
+        "Under a load of many small batches, the journal syncs once per round trip to the nearest node, but at least once in this \
+         time. This saves disk operations and CPU time, and a write waits half as long on average. With 0, no write waits.";
     STORAGE_SCRUB_BYTES_PER_SECOND: Number = Number::bytes(0, GIB),
         "storage.scrub_bytes_per_second", default Some(&"4194304"),
         "Rate at which the scrub reads all stored data to detect damage. At least 65536 (64 KiB per second), or 0 \
