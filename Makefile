@@ -723,7 +723,7 @@ fuzz: deps ## Fuzz the parsers of record batches, requests, Kafka's protocol, li
 
 .PHONY: bench
 bench: build ## Measure speed and resource usage beside Kafka (BENCH_ARGS=list, --help or --quick; needs root)
-	@.ci/languages kcat fio iproute2 libeatmydata1 protobuf-compiler
+	@.ci/languages kcat fio valgrind iproute2 libeatmydata1 protobuf-compiler
 	@FLOTILLA_BIN=$(OPTIMISED)/flotilla python3 -B -m benches $(BENCH_ARGS)
 
 .PHONY: bench-jobs

@@ -174,7 +174,7 @@ def with_programs(options: Options, rows: list[Row], profile: str) -> Options:
         tools.queues()
     if any(row.section == SCHEMAS for row in rows):
         tools.schema_reads()
-    if any(row.name == "single" for row in rows):
+    if any(row.name in ("single", "instructions") for row in rows):
         tools.python()
     if "build" in columns and not (options.build and options.build.exists() and options.build != options.binary):
         sys.exit(f"the group build compares {options.build} with another binary: run `make build`, and choose the other with --binary")

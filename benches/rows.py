@@ -5,10 +5,22 @@ from functools import partial
 
 from . import driver
 from .archive import large, produce, quiet
-from .comparison import jobs, large_loads, loads, queues, schemas, topics, validation
+from .comparison import (
+    instructions,
+    jobs,
+    large_loads,
+    loads,
+    queues,
+    schemas,
+    small_batches,
+    topics,
+    validation,
+)
 from .comparison.session import Session
+from .sustained import limited_disk
 from .sustained import run as sustained
 from .sustained.clients import Keyed, ProducerPerformance
+from .sustained.method import JOURNAL_BYTES
 from .sustained.systems import Placement
 
 FIGURES = {
@@ -16,12 +28,25 @@ FIGURES = {
     "p50": "acknowledged, p50, ms",
     "p99": "acknowledged, p99, ms",
     "p999": "acknowledged, p99.9, ms",
+    "longest": "acknowledged, longest, ms",
+    "drain": "drain of the backlog, records/s",
     "read_p50": "consumed, p50, ms",
     "read_p99": "consumed, p99, ms",
     "read_p999": "consumed, p99.9, ms",
     "paused_p50": "after a pause of 0.4 s, p50, ms",
     "cpu": "CPU per record, µs",
     "written": "bytes written to the disk per byte of a replica",
+    "payload_to_limit": "values written, to the limit of the disk",
+    "written_to_limit": "all writes, to that limit",
+    "read_to_limit": "all reads, to that limit",
+    "elections": "elections",
+    "instructions": "instructions of the three nodes per record, thousands",
+    "journal_cold": "journal, from the disk, records/s",
+    "journal_reads": "read operations for that",
+    "journal_warm": "journal, from the page cache, records/s",
+    "sealed_cold": "sealed, from the disk, records/s",
+    "sealed_reads": "read operations for that",
+    "sealed_warm": "sealed, from the page cache, records/s",
     "warm_up": "warm-up, s",
     "measured": "measurement, s",
     "stored": "most data on the disks, GB",
@@ -102,11 +127,12 @@ PUSH = "Push delivery"
 SCHEMAS = "Schema registry"
 LARGE = "Large data and many partitions"
 SCALING = "Ten times the load"
+COUNTS = "Instructions"
 THREADS = "Busiest threads"
 ARCHIVE = "Archive"
 DRIVEN = "Availability, storage and features"
 BUILDS = "The binary of `make build`"
-SECTIONS = (REFERENCE, LOOPBACK, KAFKA_CLIENTS, OWN_CLIENTS, QUEUES, JOBS, PUSH, SCHEMAS, LARGE, SCALING, THREADS, ARCHIVE, DRIVEN, BUILDS)
+SECTIONS = (REFERENCE, LOOPBACK, KAFKA_CLIENTS, OWN_CLIENTS, QUEUES, JOBS, PUSH, SCHEMAS, LARGE, SCALING, COUNTS, THREADS, ARCHIVE, DRIVEN, BUILDS)
 
 
 @dataclass(frozen=True)
@@ -149,6 +175,8 @@ BOTH_BUILDS = ("flotilla", "build")
 THROUGHPUT = ("rate", "cpu")
 SUSTAINED = ("cpu", "written", "memory", *RUN_FACTS)
 ACCEPTED = ("rate", "batch", "cpu")
+# Its retention is short enough to delete during the measurement.
+BACKLOG = Keyed(partitions=12, rate=10_000, producers=50, pause_seconds=60, retention_bytes=5 * JOURNAL_BYTES // 4)
 SCALES = tuple(large_loads.FACTORS)
 
 # The sustained loads come first, while no other nodes run. Memory follows, while the shared nodes are new.
@@ -158,6 +186,11 @@ ROWS = (
     Row("keyed-10k", REFERENCE, "Java, 1 KiB with keys, 100 partitions, 10,000 records/s and a consumer",
         partial(sustained.readings, Placement.REFERENCE, Keyed(partitions=100, rate=10_000)), WITH_KAFKA,
         ("rate", "p50", "p99", "p999", "read_p50", "read_p99", "read_p999", *SUSTAINED), "headline"),
+    Row("backlog", REFERENCE, "Java, 50 producers, 1 KiB with keys, 12 partitions, 10,000 records/s, and a consumer that pauses for a minute",
+        partial(sustained.readings, Placement.REFERENCE, BACKLOG), WITH_KAFKA,
+        ("rate", "p50", "p99", "p999", "longest", "drain", *SUSTAINED), "trials"),
+    Row("limited-disk", REFERENCE, "Own client, 1 KiB, 12 partitions, each disk limited to 125 MB/s and 3,000 operations/s",
+        limited_disk.readings, OWN, group="trials"),
     Row("java-1kib", LOOPBACK, "`ProducerPerformance`, 1 KiB, 12 partitions",
         partial(sustained.readings, Placement.LOOPBACK, ProducerPerformance(partitions=12)), WITH_KAFKA, ("rate", *SUSTAINED), "loopback"),
     Row("memory", KAFKA_CLIENTS, "New cluster", loads.new_node_memory, OWN),
@@ -203,12 +236,15 @@ ROWS = (
         ("reads", "read_cpu", "memory"), "schemas"),
     Row("cold-replay", LARGE, "Replay of {cold_megabytes:,} MB from a cold page cache", large_loads.cold_replay, ("flotilla",),
         ("cold", "fio", "to_fio", "from_disk", "cpu", "cold_beside", "quiet_p99", "beside_p99"), "large"),
+    Row("small-replay", LARGE, "`kcat`, replay of 400,000 batches of one record from 300 partitions of one node", small_batches.replay, OWN,
+        group="large"),
     Row("large-start", LARGE, "Start of a node with {start_megabytes:,} MB", large_loads.large_start, ("flotilla",), group="large"),
     Row("partitions", LARGE, "Produce 1 KiB to {many_partitions:,} partitions", large_loads.many_partitions, ("flotilla",), group="large"),
     Row("idle-replicas", LARGE, "{idle_replicas:,} idle replicas on each node", large_loads.idle_replicas, ("flotilla",), group="large"),
     Row("scale-data", SCALING, "{scale_megabytes:,} MB of data", large_loads.scale_data, SCALES, group="large"),
     Row("scale-partitions", SCALING, "{scale_partitions:,} partitions", large_loads.scale_partitions, SCALES, group="large"),
     Row("scale-consumers", SCALING, "{scale_consumers:,} consumers at once", large_loads.scale_consumers, SCALES, group="large"),
+    Row("instructions", COUNTS, "librdkafka, one record at a time", instructions.one_at_a_time, OWN, group="counts"),
     Row("threads", THREADS, "% of the CPU time of a node", large_loads.threads, large_loads.THREAD_LOADS, group="large"),
     Row("archive-produce", ARCHIVE, "Produce {archive_produce_megabytes:,} MB", produce.on_and_off, ("flotilla",), group="archive"),
     Row("archive-requests", ARCHIVE, "{archive_quiet_partitions:,} quiet partitions", quiet.requests, ("flotilla",), group="archive"),

@@ -59,12 +59,21 @@ def disk_read_bytes(pid: int) -> int:
 
 def written_bytes(directory: Path) -> int:
     """What all processes have written to the device of the directory, or have left in the page cache to be written."""
+    waiting = number_in("/proc/meminfo", "Dirty") + number_in("/proc/meminfo", "Writeback")
+    return SECTOR_BYTES * device_statistics(directory)[6] + 1024 * waiting
+
+
+def read_operations(directory: Path) -> int:
+    """Those of all processes, on the device of the directory."""
+    return device_statistics(directory)[0]
+
+
+def device_statistics(directory: Path) -> list[int]:
     device = directory.stat().st_dev
     statistics = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
     if not statistics.exists():
-        raise RunError(f"Linux does not count the writes to {directory}: use --data-dir with a file system on one block device")
-    waiting = number_in("/proc/meminfo", "Dirty") + number_in("/proc/meminfo", "Writeback")
-    return SECTOR_BYTES * int(statistics.read_text().split()[6]) + 1024 * waiting
+        raise RunError(f"Linux does not count the transfers of {directory}: use --data-dir with a file system on one block device")
+    return [int(field) for field in statistics.read_text().split()]
 
 
 def stored_bytes(directory: Path) -> int:

@@ -2,11 +2,13 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Properties;
 import java.util.SplittableRandom;
 import java.util.StringJoiner;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicIntegerArray;
 import java.util.concurrent.locks.LockSupport;
@@ -19,15 +21,18 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.utils.Utils;
 
 /**
- * Ten producers with default settings write records with random keys, until the process is killed:
- * Keyed PROPERTIES_FILE TOPIC RECORD_BYTES RATE WINDOW_SECONDS. Prints a JSON object for each window.
+ * Producers with default settings write records with random keys, until the process is killed:
+ * Keyed PROPERTIES_FILE TOPIC RECORD_BYTES RATE WINDOW_SECONDS PRODUCERS PAUSE_SECONDS. Prints a JSON object for each window.
  *
  * <p>At a fixed rate, a consumer reads the records too, and a latency begins when its record is due. So a stall counts for every record
- * that it delays. The rate 0 means full speed, with a limited number of records in flight.
+ * that it delays. The rate 0 means full speed, with a limited number of records in flight. With a pause, the consumer reads its backlog,
+ * pauses, and begins again.
  */
 public class Keyed {
-    static final int PRODUCERS = 10, IN_FLIGHT = 4096, KEY_BYTES = 8;
+    static final int IN_FLIGHT = 4096, KEY_BYTES = 8;
     static final int DISTINCT_VALUES = 1024;
+    /** A consumer has caught up with a partition when it gets a record that is younger than this. */
+    static final long CAUGHT_UP_NANOS = 1_000_000_000L;
 
     final Properties settings;
     final String topic;
@@ -35,6 +40,7 @@ public class Keyed {
     final SplittableRandom random = new SplittableRandom(1);
     final byte[][] values;
     final Latencies acknowledged = new Latencies(), consumed = new Latencies();
+    final LinkedBlockingQueue<Double> drainRates = new LinkedBlockingQueue<>();
 
     /** Counts latencies in steps of 1 %. */
     static class Latencies {
@@ -59,13 +65,15 @@ public class Keyed {
 
     public static void main(String[] arguments) throws Exception {
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> fail(error));
-        var load = new Keyed(arguments[0], arguments[1], Integer.parseInt(arguments[2]));
+        var load = new Keyed(arguments[0], arguments[1], Integer.parseInt(arguments[2]), Integer.parseInt(arguments[5]));
         int rate = Integer.parseInt(arguments[3]);
         if (rate == 0) {
             new Thread(load::produceAtFullSpeed).start();
         } else {
             var consumer = load.newConsumer();
-            new Thread(() -> load.consume(consumer)).start();
+            int pauseSeconds = Integer.parseInt(arguments[6]);
+            Runnable consuming = pauseSeconds == 0 ? () -> load.consume(consumer) : () -> load.consumeBacklogs(consumer, pauseSeconds);
+            new Thread(consuming).start();
             new Thread(() -> load.produceAt(rate)).start();
         }
         load.report(Integer.parseInt(arguments[4]));
@@ -76,12 +84,12 @@ public class Keyed {
         Runtime.getRuntime().halt(1);
     }
 
-    Keyed(String propertiesFile, String topic, int recordBytes) throws IOException {
+    Keyed(String propertiesFile, String topic, int recordBytes, int producerCount) throws IOException {
         this.topic = topic;
         settings = Utils.loadProps(propertiesFile);
         values = new byte[DISTINCT_VALUES][recordBytes];
         for (byte[] value : values) random.nextBytes(value);
-        while (producers.size() < PRODUCERS) {
+        while (producers.size() < producerCount) {
             var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
             producer.partitionsFor(topic);
             producers.add(producer);
@@ -121,7 +129,7 @@ public class Keyed {
         byte[] key = ByteBuffer.allocate(KEY_BYTES).putLong(random.nextLong()).array();
         // The producer copies the value before `send` returns.
         byte[] value = ByteBuffer.wrap(values[(int) (number % DISTINCT_VALUES)]).putLong(due).array();
-        producers.get((int) (number % PRODUCERS)).send(new ProducerRecord<>(topic, key, value), (position, error) -> {
+        producers.get((int) (number % producers.size())).send(new ProducerRecord<>(topic, key, value), (position, error) -> {
             if (error != null) fail(error);
             acknowledged.add(due);
             onAcknowledged.run();
@@ -134,12 +142,32 @@ public class Keyed {
         }
     }
 
+    void consumeBacklogs(KafkaConsumer<byte[], byte[]> consumer, int pauseSeconds) {
+        while (true) {
+            long begin = System.nanoTime() + pauseSeconds * 1_000_000_000L;
+            while (System.nanoTime() < begin) LockSupport.parkNanos(begin - System.nanoTime());
+            var caughtUp = new HashSet<Integer>();
+            long count = 0;
+            while (caughtUp.size() < consumer.assignment().size()) {
+                for (var record : consumer.poll(Duration.ofSeconds(1))) {
+                    long due = ByteBuffer.wrap(record.value()).getLong();
+                    consumed.add(due);
+                    count++;
+                    if (System.nanoTime() - due < CAUGHT_UP_NANOS) caughtUp.add(record.partition());
+                }
+            }
+            drainRates.add(count * 1e9 / (System.nanoTime() - begin));
+        }
+    }
+
     void report(int windowSeconds) throws InterruptedException {
         for (long begin = System.nanoTime(); ; ) {
             Thread.sleep(1000L * windowSeconds);
             long end = System.nanoTime();
-            System.out.println(String.format(Locale.ROOT, "{\"seconds\": %f, \"acknowledged\": %s, \"consumed\": %s}",
-                (end - begin) / 1e9, acknowledged.take(), consumed.take()));
+            var drains = new ArrayList<Double>();
+            drainRates.drainTo(drains);
+            System.out.println(String.format(Locale.ROOT, "{\"seconds\": %f, \"acknowledged\": %s, \"consumed\": %s, \"drains\": %s}",
+                (end - begin) / 1e9, acknowledged.take(), consumed.take(), drains));
             begin = end;
         }
     }

@@ -9,6 +9,7 @@ from pathlib import Path
 from tests.deployment import TEAM
 
 from ..comparison.processes import RunError
+from .method import JOURNAL_BYTES
 
 RECORD_BYTES = 1024
 TOPIC = f"{TEAM}.sustained"
@@ -25,6 +26,8 @@ class Report:
     # The number of records for each latency in milliseconds.
     acknowledged: Counter[float] = field(default_factory=Counter)
     consumed: Counter[float] = field(default_factory=Counter)
+    # Records per second with which a consumer has caught up after each of its pauses.
+    drains: tuple[float, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -32,6 +35,10 @@ class Load(abc.ABC):
     partitions: int
     # Records per second, which a consumer reads too. Zero means full speed, without a consumer.
     rate: int = 0
+    # The consumer pauses this long whenever it has caught up. Zero means never.
+    pause_seconds: int = 0
+    # Of one replica of each partition together. It exceeds the journal, so that records are sealed before they expire.
+    retention_bytes: int = 3 * JOURNAL_BYTES
 
     @abc.abstractmethod
     def arguments(self, properties: Path, window_seconds: int) -> list[object]:
@@ -55,16 +62,19 @@ class ProducerPerformance(Load):
         return Report(seconds=int(found[1]) / float(found[2]), records=int(found[1]))
 
 
+@dataclass(frozen=True)
 class Keyed(Load):
     """The program kafka/Keyed.java."""
 
+    producers: int = 10
+
     def arguments(self, properties: Path, window_seconds: int) -> list[object]:
-        return ["Keyed", properties, TOPIC, RECORD_BYTES, self.rate, window_seconds]
+        return ["Keyed", properties, TOPIC, RECORD_BYTES, self.rate, window_seconds, self.producers, self.pause_seconds]
 
     def parse(self, line: str) -> Report:
         report = json.loads(line)
         acknowledged = latencies(report["acknowledged"])
-        return Report(report["seconds"], acknowledged.total(), acknowledged, latencies(report["consumed"]))
+        return Report(report["seconds"], acknowledged.total(), acknowledged, latencies(report["consumed"]), tuple(report["drains"]))
 
 
 def latencies(counts: dict[str, int]) -> Counter[float]:

@@ -1,4 +1,5 @@
 """Runs one load on new nodes of one system, as method.py decides."""
+import statistics
 import sys
 from collections import Counter
 from collections.abc import Sequence
@@ -27,7 +28,7 @@ STORED_BYTES_MAX = 25 * 10**9
 FREE_MEGABYTES_MIN = 30_000
 BACKLOG_SECONDS_MAX = 1
 CONSUMER_LAG_SECONDS_MAX = 30
-PERCENTILES = {"p50": 0.5, "p99": 0.99, "p999": 0.999}
+PERCENTILES = {"p50": 0.5, "p99": 0.99, "p999": 0.999, "longest": 1}
 
 
 def readings(placement: Placement, load: Load, session: Session, column: str) -> Readings:
@@ -86,7 +87,7 @@ class Run:
             "memory": max(map(machine.memory_mb, self.system.pids())),
             "measured": duration(windows),
             "stored": self.most_stored_bytes / 1e9,
-        } | percentiles(self.reports[-len(windows):])
+        } | percentiles(self.reports[-len(windows):]) | drain(self.reports[-len(windows):])
 
     def next_window(self, phase: str) -> Window:
         report = self.load.parse(self.client.line())
@@ -100,13 +101,16 @@ class Run:
         self.is_journal_full = self.is_journal_full or self.system.is_journal_full()
         stored = machine.stored_bytes(self.system.directory)
         self.most_stored_bytes = max(self.most_stored_bytes, stored)
-        print(f"    {phase}: {describe(window)}, {stored / 1e9:.1f} GB stored", file=sys.stderr, flush=True)
+        longest = f", longest {max(report.acknowledged):.0f} ms" if report.acknowledged else ""
+        print(f"    {phase}: {describe(window)}{longest}, {stored / 1e9:.1f} GB stored", file=sys.stderr, flush=True)
         if stored > STORED_BYTES_MAX:
             raise RunError(f"the nodes store {stored / 1e9:.1f} GB in spite of the retention; the limit is {STORED_BYTES_MAX / 1e9:.0f} GB")
         return window
 
     def has_backlog(self) -> bool:
         due = self.load.rate * (sum(report.seconds for report in self.reports) - BACKLOG_SECONDS_MAX)
+        if self.load.pause_seconds:
+            return sum(report.records for report in self.reports) < due
         return self.consumed_records() < due
 
     def consumed_records(self) -> int:
@@ -128,7 +132,7 @@ class Run:
         if (appended := self.system.appended_records()) < acknowledged:
             raise RunError(f"{acknowledged:,} records were acknowledged, but the topic has received only {appended:,}")
         lag = acknowledged - self.consumed_records()
-        if self.load.rate and lag > CONSUMER_LAG_SECONDS_MAX * self.load.rate:
+        if self.load.rate and lag > (self.load.pause_seconds + CONSUMER_LAG_SECONDS_MAX) * self.load.rate:
             raise RunError(f"the consumer is {lag:,} records behind")
 
 
@@ -137,6 +141,11 @@ def describe(window: Window) -> str:
     backlog = ", catching up" if window.has_backlog else ""
     return (f"{window.records / window.seconds:,.0f} records/s, nodes {window.cpu_seconds / window.seconds:.2f} cores, "
             f"JIT {window.compiling_seconds / window.seconds:.2f} cores{journal}{backlog}")
+
+
+def drain(reports: Sequence[Report]) -> Reading:
+    rates = [rate for report in reports for rate in report.drains]
+    return {"drain": statistics.median(rates)} if rates else {}
 
 
 def percentiles(reports: Sequence[Report]) -> Reading:

@@ -23,8 +23,6 @@ from ..comparison.processes import RunError
 from .clients import TOPIC, Load
 from .method import JOURNAL_BYTES
 
-# Of one replica of each partition together. It exceeds the journal, so that records are sealed before they expire.
-RETENTION_BYTES = 3 * JOURNAL_BYTES
 RETENTION_CHECK_MS = 2_000
 INSTALLED_CHECKPOINTS = re.compile(r'^flotilla_raft_snapshots_installed_total{kind="partition"} [1-9]', re.MULTILINE)
 KAFKA_CLUSTER_ID = "ZmxvdGlsbGEtYmVuY2hlcw"
@@ -60,10 +58,10 @@ class System(abc.ABC):
     def prepare(self, load: Load) -> None:
         self.start()
         write_properties(self.properties, self.deployment.team.java())
-        retention = RETENTION_BYTES // load.partitions
-        # Kafka deletes whole segments, which have 1 GiB by default. Flotilla ignores their size. A load with a fixed rate fits on
-        # the disk anyway, and rolling small segments would add to Kafka's latency.
-        segments = [] if load.rate else ["--config", f"segment.bytes={retention // 2}"]
+        retention = load.retention_bytes // load.partitions
+        # Kafka deletes whole segments, which have 1 GiB by default. Flotilla ignores their size. A load with a constant consumer fits
+        # on the disk anyway, and rolling small segments would add to Kafka's latency.
+        segments = [] if load.rate and not load.pause_seconds else ["--config", f"segment.bytes={retention // 2}"]
         self.tool("TopicCommand", "--create", "--partitions", load.partitions, "--replication-factor", NODE_COUNT,
                   "--config", f"retention.bytes={retention}", *segments)
 

@@ -1,6 +1,7 @@
 """Starts real nodes for tests, fault runs and benchmarks: on loopback, or as the reference deployment. See README.md."""
 
 from .caller import Caller, Response, write_properties
+from .cgroup import DiskLimit
 from .deployment import Deployment, running
 from .errors import CommandError, DeploymentError, NodeError
 from .host import Host
@@ -17,6 +18,7 @@ __all__ = [
     "CommandError",
     "Deployment",
     "DeploymentError",
+    "DiskLimit",
     "Host",
     "Node",
     "NodeError",

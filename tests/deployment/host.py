@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from .cgroup import create_cgroup
+from .cgroup import DiskLimit, create_cgroup, limit_disk
 from .errors import CommandError, DeploymentError
 from .guardian import Guardian
 from .namespace import Namespace
@@ -66,6 +66,12 @@ class Host:
             command = ["sh", "-c", 'echo $$ >"$0" && exec "$@"', cgroup / "cgroup.procs", *command]
         with log.open("ab") as output:
             return Process(self.popen(command, environment=environment, stdout=output, stderr=output, cwd=log.parent), log, cgroup)
+
+    def limit_disk(self, process: Process, limit: DiskLimit) -> None:
+        """Limits the disk that has the log of the process, which needs a memory limit."""
+        if not process.cgroup:
+            raise DeploymentError(f"the disk of {process.log.stem} cannot be limited, because it has no cgroup")
+        limit_disk(process.pid, process.log.parent, limit, self._guardian)
 
     def close(self) -> None:
         for child in self._children:
