@@ -620,6 +620,11 @@ chaos-subjects: $(NODE_TARGET) ## Register schemas through kills, pauses, recove
 	@python3 -B -m unittest --quiet jepsen.subjects.checker_test
 	@python3 -B -m jepsen.subjects $(NODE_DIRECTORY)/flotilla --rounds $(or $(ROUNDS),3) $(if $(SEED),--seed $(SEED))
 
+.PHONY: chaos-volumes
+chaos-volumes: $(NODE_TARGET) ## Empty, swap and roll back the volumes of nodes with a separate journal for 4 minutes (ROUNDS=, SEED=)
+	@python3 -B -m unittest --quiet jepsen.volumes.checker_test
+	@python3 -B -m jepsen.volumes $(NODE_DIRECTORY)/flotilla --rounds $(or $(ROUNDS),3) $(if $(SEED),--seed $(SEED))
+
 .PHONY: chaos-conditional
 chaos-conditional: ## Run chaos for 5 minutes with 16 writers that race with conditional appends (SECONDS=, CHAOS_ARGS=)
 	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads conditional --rate 800 --faults kill-leader,minority-leader $(CHAOS_ARGS)"
