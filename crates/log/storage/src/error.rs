@@ -72,7 +72,8 @@ pub enum OpenError {
     Incomplete { missing: PathBuf },
     #[error(
         "the journal in {} does not belong to the data directory {}: {mismatch}. No data was changed. Attach the right volumes, and \
-         check storage.journal_dir. If one is lost, empty both: the node keeps its ID, and the other nodes rebuild its replicas",
+         check storage.journal_dir. If one is lost and the other nodes have a majority, empty both: the node keeps its ID, and they \
+         rebuild its replicas",
         journal.display(),
         data.display()
     )]
@@ -94,6 +95,8 @@ pub enum Mismatch {
     OlderJournal,
     #[error("the data directory is an older copy")]
     OlderData,
+    #[error("the data directory has a journal of its own, which may be newer")]
+    SecondJournal,
 }
 
 /// Why an operation on the store failed. It is cheap to clone, because one failure is passed to many completions.

@@ -1,5 +1,6 @@
 //! The store of one node: opening, access to groups, health, closing.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -253,6 +254,11 @@ impl Storage {
     /// and may exceed this size.
     pub fn write_pressure(&self) -> WritePressure {
         self.engine.pressure.present()
+    }
+
+    /// The data directory or that of the journal, if its disk is too full for records, and the free bytes of that disk.
+    pub fn full_directory(&self) -> Option<(&Path, u64)> {
+        self.engine.space.full_directory()
     }
 
     /// How long producers have had to wait without interruption. Zero if they need not wait.

@@ -103,10 +103,21 @@ impl Group {
         self.has_lease() || is_vouched()
     }
 
-    /// Whether a majority has responded so recently that the followers need no heartbeat.
-    pub(crate) fn was_just_confirmed(&self) -> bool {
+    /// Whether all followers on running nodes have responded so recently that none needs a heartbeat. A majority is not enough: a
+    /// follower that waits for its turn to catch up gets nothing else.
+    pub(crate) fn was_just_confirmed(&self, is_running: impl Fn(NodeId) -> bool) -> bool {
         let pause = self.timing.config.heartbeat_pause();
-        self.confirmed_before().is_some_and(|age| age < pause)
+        if self.confirmed_before().is_none_or(|age| age >= pause) {
+            return false;
+        }
+        let metrics = self.raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.heartbeat.iter().flatten().all(|(node, heard_at)| {
+            let node = NodeId::new(*node);
+            node == self.node
+                || !is_running(node)
+                || heard_at.is_some_and(|at| at.elapsed() < pause)
+        })
     }
 
     /// For how long a heartbeat has been waiting for a majority. Zero if none was sent: under load they may be rare.

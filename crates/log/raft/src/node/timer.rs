@@ -159,7 +159,7 @@ impl Timer {
         if group.id == RaftGroupId::METADATA {
             return self.send_heartbeat(group);
         }
-        if group.was_just_confirmed() {
+        if group.was_just_confirmed(|peer| round.is_running(peer)) {
             return;
         }
         if has_proposals {

@@ -15,6 +15,9 @@ use crate::codec::{DecodeError, FORMAT, Reader, Writer, from_stored, to_log_id, 
 use crate::group::{QuietClaim, RemovalProgress};
 use crate::type_config::{RaftLogId, SnapshotMeta, TypeConfig, Vote};
 
+/// Copying a payload up to this size costs less than a piece of its own.
+const COPIED_BYTES_MAX: usize = 768;
+
 type AppendRequest = AppendEntriesRequest<TypeConfig>;
 
 /// Why a node did not process a request.
@@ -54,7 +57,7 @@ pub(crate) enum Reply {
 /// Encodes a request without copying the entries. The other fields are written between them.
 pub(crate) fn encode_append(request: &AppendRequest) -> Pieces {
     let mut pieces = Pieces::new();
-    let mut out = BytesMut::with_capacity(96 + 32 * request.entries.len());
+    let mut out = BytesMut::with_capacity(COPIED_BYTES_MAX + 96 + 32 * request.entries.len());
     out.put_u8(FORMAT);
     out.put_vote(&request.vote);
     out.put_optional_log_id(request.prev_log_id.as_ref());
@@ -65,8 +68,12 @@ pub(crate) fn encode_append(request: &AppendRequest) -> Pieces {
         out.put_log_id(&entry.log_id);
         out.put_u8(kind_number(stored.kind));
         out.put_u32(stored.payload.len() as u32);
-        pieces.push(out.split().freeze());
-        pieces.push(stored.payload);
+        if stored.payload.len() <= COPIED_BYTES_MAX {
+            out.put_slice(&stored.payload);
+        } else {
+            pieces.push(out.split().freeze());
+            pieces.push(stored.payload);
+        }
     }
     pieces.push(out.freeze());
     pieces

@@ -275,7 +275,7 @@ impl Connection {
         }
     }
 
-    /// Such an append needs no lookup, because its run has the replica, and ends when the replica stops.
+    /// Such an append needs no lookup, because its run has the replica. A replica that has stopped refuses it, which ends the run.
     fn continues_run(&self, frame: &Frame) -> bool {
         let current = self.appends.get(&frame.group);
         matches!(frame.kind, FrameKind::Append | FrameKind::Commit)

@@ -1,7 +1,7 @@
-//! Monitors the free space on the disk of the data directory. Requests of producers are refused while there is
+//! Monitors the free space on the disks of the data directory and the journal. Requests of producers are refused while there is
 //! still space for votes, for replication in progress, and for retention, which frees space.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -10,19 +10,24 @@ use super::write_pressure::PressureGauge;
 use crate::config::StorageConfig;
 use crate::disk::Disk;
 
-/// The disk of the data directory, and the result of the last measurement.
+/// The reserve on a volume that has only the journal, in files.
+const JOURNAL_RESERVE_FILES: u64 = 2;
+
+/// The disks of a store, and the result of the last measurement. Methods are about that of the data directory, unless they say otherwise.
 pub(crate) struct Space {
     disk: Arc<dyn Disk>,
-    directory: PathBuf,
     pressure: Arc<PressureGauge>,
     ballast: Ballast,
     start_ballast: Ballast,
     meter: Meter,
+    /// `None` if the journal is in the data directory.
+    journal_meter: Option<Meter>,
 }
 
 /// Decides whether there is enough space for records.
 #[derive(Debug)]
 struct Meter {
+    directory: PathBuf,
     reserve_bytes: u64,
     free_bytes: AtomicU64,
     accepts_writes: AtomicBool,
@@ -36,15 +41,17 @@ impl Space {
         [ballast, start_ballast]: [Ballast; 2],
         free_bytes: u64,
     ) -> Self {
+        let journal_reserve_bytes = JOURNAL_RESERVE_FILES * config.journal_file_bytes;
+        let journal_meter = |directory| Meter::new(directory, journal_reserve_bytes, u64::MAX);
         let space = Self {
             disk,
-            directory: config.data_dir.clone(),
             pressure,
             ballast,
             start_ballast,
-            meter: Meter::new(config.disk_reserve_bytes, free_bytes),
+            meter: Meter::new(&config.data_dir, config.disk_reserve_bytes, free_bytes),
+            journal_meter: config.journal_dir.as_deref().map(journal_meter),
         };
-        space.pressure.observe_disk(!space.accepts_writes());
+        space.measure(space.journal_meter.iter());
         space
     }
 
@@ -52,35 +59,48 @@ impl Space {
         &self.pressure
     }
 
-    fn accepts_writes(&self) -> bool {
-        self.meter.accepts_writes()
+    fn meters(&self) -> impl Iterator<Item = &Meter> {
+        std::iter::once(&self.meter).chain(&self.journal_meter)
+    }
+
+    /// A directory whose disk is too full for records, and its free bytes.
+    pub(crate) fn full_directory(&self) -> Option<(&Path, u64)> {
+        let full = self.meters().find(|meter| !meter.accepts_writes())?;
+        Some((&full.directory, full.free_bytes()))
     }
 
     /// As of the last measurement.
     pub(crate) fn free_bytes(&self) -> u64 {
-        self.meter.free_bytes.load(Ordering::Relaxed)
+        self.meter.free_bytes()
     }
 
     /// How many bytes must be freed before requests of producers are accepted again.
     pub(crate) fn missing_bytes(&self) -> u64 {
-        if self.accepts_writes() {
-            0
-        } else {
-            self.meter
-                .comfortable_bytes()
-                .saturating_sub(self.free_bytes())
-        }
+        self.meter.missing_bytes()
     }
 
-    /// Measures the free space and updates the write pressure.
+    /// The same for the disk of the journal.
+    pub(crate) fn missing_journal_bytes(&self) -> u64 {
+        let meter = self.journal_meter.as_ref().unwrap_or(&self.meter);
+        meter.missing_bytes()
+    }
+
+    /// Measures the free space of both disks, and updates the write pressure.
     pub(crate) fn look(&self) {
-        match self.disk.free_bytes(&self.directory) {
-            Ok(free_bytes) => {
-                self.meter.observe(free_bytes);
-                self.pressure.observe_disk(!self.accepts_writes());
+        self.measure(self.meters());
+    }
+
+    fn measure<'a>(&self, meters: impl Iterator<Item = &'a Meter>) {
+        for meter in meters {
+            match self.disk.free_bytes(&meter.directory) {
+                Ok(free_bytes) => meter.observe(free_bytes),
+                Err(error) => {
+                    let directory = meter.directory.display();
+                    tracing::warn!(%directory, %error, "cannot read the free space of the disk");
+                }
             }
-            Err(error) => tracing::warn!(%error, "cannot read the free space of the disk"),
         }
+        self.pressure.observe_disk(self.full_directory().is_some());
     }
 
     /// Whether this many bytes can be written now.
@@ -120,8 +140,9 @@ impl Space {
 }
 
 impl Meter {
-    fn new(reserve_bytes: u64, free_bytes: u64) -> Self {
+    fn new(directory: &Path, reserve_bytes: u64, free_bytes: u64) -> Self {
         let meter = Self {
+            directory: directory.to_owned(),
             reserve_bytes,
             free_bytes: AtomicU64::new(free_bytes),
             accepts_writes: AtomicBool::new(true),
@@ -132,6 +153,18 @@ impl Meter {
 
     fn accepts_writes(&self) -> bool {
         self.accepts_writes.load(Ordering::Relaxed)
+    }
+
+    fn free_bytes(&self) -> u64 {
+        self.free_bytes.load(Ordering::Relaxed)
+    }
+
+    fn missing_bytes(&self) -> u64 {
+        if self.accepts_writes() {
+            0
+        } else {
+            self.comfortable_bytes().saturating_sub(self.free_bytes())
+        }
     }
 
     /// Requests are accepted again only when the free space exceeds the reserve by a quarter. Otherwise the state
@@ -149,14 +182,17 @@ impl Meter {
         };
         if self.accepts_writes.swap(accepts, Ordering::Relaxed) != accepts {
             let reserve_bytes = self.reserve_bytes;
+            let directory = self.directory.display();
             if accepts {
                 tracing::info!(
+                    %directory,
                     free_bytes,
                     reserve_bytes,
                     "the disk has enough free space again; requests of producers are accepted"
                 );
             } else {
                 tracing::error!(
+                    %directory,
                     free_bytes,
                     reserve_bytes,
                     "the disk is almost full; requests of producers are refused until there is more free space"
@@ -172,7 +208,7 @@ mod tests {
 
     #[test]
     fn writes_stop_at_the_reserve_and_resume_a_quarter_above_it() {
-        let meter = Meter::new(100, 1_000);
+        let meter = Meter::new(Path::new("data"), 100, 1_000);
         for (free, accepts) in [
             (100, true),
             (99, false),
@@ -187,6 +223,6 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_refused_from_the_start() {
-        assert!(!Meter::new(100, 99).accepts_writes());
+        assert!(!Meter::new(Path::new("data"), 100, 99).accepts_writes());
     }
 }

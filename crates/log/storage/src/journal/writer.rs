@@ -152,7 +152,7 @@ impl Writer {
         let interval = *self.shared.sync_interval.lock();
         let delay = self.pace.delay(interval, self.shared.clock.now());
         if !delay.is_zero() && SyncPace::is_small(first.change.bytes()) {
-            thread::sleep(delay);
+            thread::park_timeout(delay);
         }
     }
 

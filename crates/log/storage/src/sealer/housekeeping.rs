@@ -70,7 +70,9 @@ impl Housekeeping {
     /// Deletes spare journal files: as many as needed to reach the reserve of free disk space, and those that are
     /// not used.
     fn release_spares(&mut self, engine: &Engine, now: Duration) {
-        let mut given = engine.journal.free_spares(engine.space.missing_bytes());
+        let mut given = engine
+            .journal
+            .free_spares(engine.space.missing_journal_bytes());
         if given.is_ok() && now >= self.next_look_at_spares {
             self.next_look_at_spares = now + SPARES_INTERVAL;
             given = engine.journal.shrink_spares();

@@ -7,6 +7,7 @@ use std::process::Command;
 use super::rig::{Rig, World, entries};
 use crate::disk::{CrashStyle, Fault};
 use crate::error::{Mismatch, OpenError};
+use crate::health::write_pressure::WritePressure;
 use crate::storage::Storage;
 use crate::volumes::journal_files;
 
@@ -68,6 +69,62 @@ fn journal_is_moved_at_the_start_and_can_be_moved_back_by_hand() {
     fs::rename(beside(&rig, "fast"), inner).unwrap();
     rig.open().unwrap();
     rig.assert_holds(7, &entries(7, 1..50, 3_000));
+}
+
+#[test]
+fn journal_that_was_copied_back_is_never_replaced_by_its_original() {
+    for keeps_stamp in [true, false] {
+        let mut rig = moved();
+        rig.close();
+        let inner = rig.config.inner_journal_directory();
+        copy(&beside(&rig, "fast").join("."), &inner);
+        if !keeps_stamp {
+            fs::remove_file(inner.join("PAIR")).unwrap();
+        }
+        let files = fs::read_dir(&inner).unwrap().count();
+        assert_eq!(mismatch(&mut rig), Mismatch::SecondJournal);
+        assert_eq!(fs::read_dir(&inner).unwrap().count(), files);
+    }
+}
+
+#[test]
+fn journal_that_was_moved_back_can_be_moved_out_again() {
+    let mut rig = moved();
+    rig.close();
+    fs::rename(beside(&rig, "fast"), rig.config.inner_journal_directory()).unwrap();
+    for _ in 0..2 {
+        rig.open().unwrap();
+        rig.assert_holds(7, &entries(7, 1..40, 3_000));
+        rig.close();
+    }
+    let inner = rig.config.inner_journal_directory();
+    assert_eq!(fs::read_dir(inner).unwrap().count(), 0);
+}
+
+#[test]
+fn directory_that_another_node_is_moving_to_is_refused() {
+    let mut rig = before_move(World::real());
+    fs::create_dir(beside(&rig, "fast")).unwrap();
+    let other_node = fs::File::open(beside(&rig, "fast")).unwrap();
+    other_node.lock().unwrap();
+    assert_eq!(mismatch(&mut rig), Mismatch::Foreign);
+}
+
+#[test]
+fn full_volume_of_the_journal_refuses_producers_and_is_named() {
+    let mut rig = before_move(World::simulated());
+    // The simulated directories share their space, so only the reserves differ.
+    rig.config.disk_reserve_bytes = 0;
+    rig.open().unwrap();
+    rig.run_for(25);
+    rig.leave_free(0);
+    rig.storage().engine.space.look();
+    assert_eq!(rig.storage().write_pressure(), WritePressure::DiskFull);
+    let journal = beside(&rig, "fast");
+    assert_eq!(rig.storage().full_directory(), Some((journal.as_path(), 0)));
+    rig.leave_free(1 << 30);
+    rig.run_for(1);
+    assert_eq!(rig.storage().write_pressure(), WritePressure::None);
 }
 
 #[test]

@@ -7,6 +7,8 @@
 mod relocation;
 mod stamp;
 
+use std::fs::{File, TryLockError};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -48,12 +50,20 @@ impl Volumes {
         let of_data = Stamp::read(disk, &volumes.data)?;
         let of_journal = Stamp::read(disk, &volumes.journal)?;
         match (of_data, of_journal) {
+            (Some(data), None) if data.count > 0 && volumes.was_moved_back(&inner, data)? => {
+                if disk.is_read_only() {
+                    volumes.journal = inner;
+                    return Ok(volumes);
+                }
+                volumes.move_journal(&inner, seams.journal_salt)?;
+            }
             (Some(data), journal) if data.count > 0 => {
                 compare(data, journal).map_err(|mismatch| volumes.refusal(mismatch))?;
-                *volumes.stamp.get_mut() = Some(data);
-                if let Err(error) = volumes.renew() {
-                    tracing::warn!(%error, "cannot mark the journal as belonging to this start; trying again later");
+                // Only the start that has moved the journal can have left files behind.
+                if data.count > 1 && volumes.has_second_journal(&inner)? {
+                    return Err(volumes.refusal(Mismatch::SecondJournal));
                 }
+                *volumes.stamp.get_mut() = Some(data);
             }
             (data, Some(journal)) if data.is_none_or(|data| data.pair != journal.pair) => {
                 return Err(volumes.refusal(Mismatch::Foreign));
@@ -76,11 +86,12 @@ impl Volumes {
                 volumes.move_journal(&inner, pair)?;
             }
         }
-        // A link can make the two paths one directory, which then has the stamp.
-        if Stamp::read(disk, &inner)?.is_none()
-            && !journal_files(disk, &volumes.journal)?.is_empty()
+        if volumes.has_second_journal(&inner)? && !journal_files(disk, &volumes.journal)?.is_empty()
         {
             remove_journal(disk, &inner)?;
+        }
+        if let Err(error) = volumes.renew() {
+            tracing::warn!(%error, "cannot mark the journal as belonging to this start; trying again later");
         }
         Ok(volumes)
     }
@@ -105,7 +116,19 @@ impl Volumes {
         Ok(())
     }
 
-    fn move_journal(&self, from: &Path, pair: u64) -> Result<(), FileError> {
+    /// Whether the current journal is in the data directory again, and its own directory has none.
+    fn was_moved_back(&self, inner: &Path, data: Stamp) -> Result<bool, FileError> {
+        let disk = self.disk.as_ref();
+        let fits = compare(data, Stamp::read(disk, inner)?).is_ok();
+        Ok(fits && journal_files(disk, &self.journal)?.is_empty())
+    }
+
+    fn has_second_journal(&self, inner: &Path) -> Result<bool, FileError> {
+        let has_files = !journal_files(self.disk.as_ref(), inner)?.is_empty();
+        Ok(has_files && !is_same_directory(inner, &self.journal))
+    }
+
+    fn move_journal(&self, from: &Path, pair: u64) -> Result<(), OpenError> {
         let disk = self.disk.as_ref();
         let created = disk.create_dir_all(&self.journal);
         created.map_err(|error| FileError::new("create", &self.journal, error))?;
@@ -113,12 +136,32 @@ impl Volumes {
             disk.sync_dir(parent)
                 .map_err(|error| FileError::new("sync", parent, error))?;
         }
+        // Nodes that start together may have been given the same directory.
+        let _lock = self.lock_journal()?;
+        if Stamp::read(disk, &self.journal)?.is_some_and(|stamp| stamp.pair != pair) {
+            return Err(self.refusal(Mismatch::Foreign));
+        }
         let begun = Stamp { pair, count: 0 };
         begun.write(disk, &self.data)?;
+        Stamp::remove(disk, from)?;
         begun.write(disk, &self.journal)?;
         copy_journal(disk, from, &self.journal)?;
         *self.stamp.lock() = Some(begun);
-        self.renew()
+        Ok(self.renew()?)
+    }
+
+    /// `None` for a simulated disk.
+    fn lock_journal(&self) -> Result<Option<File>, OpenError> {
+        let Ok(directory) = File::open(&self.journal) else {
+            return Ok(None);
+        };
+        match directory.try_lock() {
+            Ok(()) => Ok(Some(directory)),
+            Err(TryLockError::WouldBlock) => Err(self.refusal(Mismatch::Foreign)),
+            Err(TryLockError::Error(error)) => {
+                Err(FileError::new("lock", &self.journal, error).into())
+            }
+        }
     }
 
     fn refusal(&self, mismatch: Mismatch) -> OpenError {
@@ -127,6 +170,14 @@ impl Volumes {
             journal: self.journal.clone(),
             mismatch,
         }
+    }
+}
+
+/// A link or a mount can give one directory two paths.
+fn is_same_directory(first: &Path, second: &Path) -> bool {
+    match (first.metadata(), second.metadata()) {
+        (Ok(first), Ok(second)) => first.dev() == second.dev() && first.ino() == second.ino(),
+        _ => first == second,
     }
 }
 

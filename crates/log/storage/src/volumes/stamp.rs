@@ -51,6 +51,17 @@ impl Stamp {
         write().map_err(|error| FileError::new("write", &path, error))
     }
 
+    /// Durable when it returns.
+    pub(super) fn remove(disk: &dyn Disk, directory: &Path) -> Result<(), FileError> {
+        let path = directory.join(FILE_NAME);
+        match disk.remove(&path).and_then(|()| disk.sync_dir(directory)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(FileError::new("remove", &path, error))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn encode(self) -> Vec<u8> {
         let mut bytes = VERSION.to_le_bytes().to_vec();
         bytes.extend(self.pair.to_le_bytes());

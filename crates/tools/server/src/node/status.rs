@@ -207,9 +207,14 @@ fn check_disk(storage: &Storage) -> Check {
             (CheckOutcome::Degraded, detail)
         }
         WritePressure::DiskFull => {
-            let detail = format!(
-                "only {free_mib} MiB are free: produce requests are refused until disk space is freed"
-            );
+            let free = match storage.full_directory() {
+                Some((directory, bytes)) => {
+                    format!("{} MiB are free for {}", bytes >> 20, directory.display())
+                }
+                None => format!("{free_mib} MiB are free"),
+            };
+            let detail =
+                format!("only {free}: produce requests are refused until disk space is freed");
             (CheckOutcome::Degraded, detail)
         }
     };
