@@ -64,6 +64,16 @@ async fn subjects_of_records_follow_the_rules_and_the_validation_of_their_topic(
         topic.config("value_subjects", subjects)
     };
 
+    phase("rules for a topic do not cover these subjects, and its owner cannot change that");
+    let sent = register(&admin, "orders-shop.Sent", fixed("Sent", 2)).await;
+    let sent = sent.unwrap().id;
+    assert!(!may_read(&owner, sent).await);
+    assert!(is_denied(
+        register(&owner, "orders-shop.Code", fixed("Code", 1)).await
+    ));
+    let refused = owner.admin().create_topic(orders("orders-*")).await;
+    assert_has(&refused.unwrap_err().to_string(), "alter subject:orders-*");
+
     phase("a topic can list only what its owner may read");
     assert!(is_denied(
         owner.admin().create_topic(orders("shop.Paid")).await
@@ -135,6 +145,26 @@ async fn subjects_of_records_follow_the_rules_and_the_validation_of_their_topic(
     };
     subjects::call(&producer, latest).await.unwrap();
     assert!(is_denied(subjects::call(&producer, find(4)).await));
+
+    phase("the rights end with the pattern, and a rule for the subjects allows to set it again");
+    assert!(may_read(&producer, sent).await);
+    let list = async |subjects: &str| {
+        let set = [("value_subjects".to_owned(), subjects.to_owned())];
+        let topic = name("orders");
+        owner
+            .admin()
+            .alter_topic(&topic, set.into(), Vec::new())
+            .await
+    };
+    list("orders-*").await.unwrap();
+    list("orders-value").await.unwrap();
+    assert!(!may_read(&producer, sent).await);
+    assert!(is_denied(list("orders-*").await));
+    let rule = vec!["key:owner all subject:orders-*".to_owned()];
+    let granted = admin.admin().change_access_rules(rule, Vec::new()).await;
+    granted.unwrap();
+    list("orders-*").await.unwrap();
+    assert!(may_read(&producer, sent).await);
 }
 
 /// Goal: restored records keep the meaning of their ids, whatever their subjects are called, or the restore is refused.

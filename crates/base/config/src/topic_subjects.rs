@@ -90,6 +90,12 @@ impl TopicSubjects {
             .filter(|name| !is_pattern(name))
     }
 
+    /// `TOPIC-*`, if either list has it.
+    pub fn pattern(&self) -> Option<&SubjectName> {
+        let mut all = self.key.iter().chain(&self.value);
+        all.find(|name| is_pattern(name))
+    }
+
     /// Fails if a list is too long, or has another pattern than that of this topic.
     pub fn check(&self, topic: &TopicName) -> Result<(), TopicConfigError> {
         for (key, list) in self.lists() {

@@ -77,7 +77,7 @@ impl SubjectName {
         TopicName::parse(topic).ok()
     }
 
-    /// The topic whose access rules apply to this subject.
+    /// The topic after which this subject is named.
     pub fn owning_topic(&self) -> Option<TopicName> {
         self.topic().or_else(|| self.topic_of_record())
     }

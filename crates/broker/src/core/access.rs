@@ -132,11 +132,11 @@ impl Node {
         let subject = subject_of(resource).filter(|_| resource.kind().takes(action))?;
         let is_allowed =
             |topic: &TopicName| self.may(caller, action, Resource::Topic(topic.as_str()));
-        let owning = subject.owning_topic().filter(is_allowed);
-        if owning.is_some() || action != AccessAction::Describe {
-            return owning;
-        }
         let state = self.state();
+        let governing = state.topic_governing(&subject).filter(is_allowed);
+        if governing.is_some() || action != AccessAction::Describe {
+            return governing;
+        }
         let mut listing = state
             .topics_listing(&subject)
             .map(|topic| topic.name.clone());
@@ -150,16 +150,43 @@ impl Node {
         origin: &Origin,
         command: &MetadataCommand,
     ) -> Result<(), ApiError> {
-        if let MetadataCommand::CreateTopic { config: set, .. }
-        | MetadataCommand::Replicas(ReplicaCommand::CreateTopic { config: set, .. })
-        | MetadataCommand::AlterTopic { set, .. } = command
+        if let MetadataCommand::CreateTopic {
+            name, config: set, ..
+        }
+        | MetadataCommand::Replicas(ReplicaCommand::CreateTopic {
+            name, config: set, ..
+        })
+        | MetadataCommand::AlterTopic { name, set, .. } = command
         {
-            for name in TopicSubjects::default().changed(set, &[])?.names() {
-                let escaped = group_names::escape(name.as_str());
+            let subjects = TopicSubjects::default().changed(set, &[])?;
+            subjects.check(name)?;
+            for listed in subjects.names() {
+                let escaped = group_names::escape(listed.as_str());
                 self.allow(origin, AccessAction::Describe, Resource::Subject(&escaped))?;
+            }
+            if let Some(pattern) = subjects.pattern() {
+                self.allow_subject_pattern(origin, name, pattern)?;
             }
         }
         self.allow_retention_change(origin, command)
+    }
+
+    /// The pattern extends the rules of the topic to more subjects. Only a caller that has all rights to them can pass them on.
+    fn allow_subject_pattern(
+        &self,
+        origin: &Origin,
+        topic: &TopicName,
+        pattern: &SubjectName,
+    ) -> Result<(), ApiError> {
+        let state = self.state();
+        let present = state.topic_named(topic);
+        if present.is_some_and(|topic| topic.subjects.pattern().is_some()) {
+            return Ok(());
+        }
+        for action in [AccessAction::Alter, AccessAction::Publish] {
+            self.allow(origin, action, Resource::Subject(pattern.as_str()))?;
+        }
+        Ok(())
     }
 
     /// Earlier releases have named a connector `job:NAME`, and rules with that name still show it.
@@ -309,7 +336,9 @@ impl Node {
                 "only an administrator can do that".to_owned()
             }
             None if resource.is_internal() => internal_access::NOT_NAMED.to_owned(),
-            None if let Some(topic) = subject_of(resource).and_then(|name| name.owning_topic()) => {
+            None if let Some(topic) =
+                subject_of(resource).and_then(|name| self.state().topic_governing(&name)) =>
+            {
                 format!("no access rule allows it, or to {action} topic:{topic}")
             }
             None => "no access rule allows it".to_owned(),

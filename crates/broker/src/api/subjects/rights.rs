@@ -123,10 +123,10 @@ pub(super) fn allow_making_unreadable(
     name: &SubjectName,
 ) -> Result<(), ApiError> {
     let caller = origin.caller();
-    let Some(topic) = name.owning_topic() else {
+    let state = node.state();
+    let Some(topic) = state.topic_governing(name) else {
         return Ok(());
     };
-    let state = node.state();
     match state.access_rules().denial(
         caller,
         AccessAction::Delete,

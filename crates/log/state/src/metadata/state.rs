@@ -184,6 +184,16 @@ impl MetadataState {
         topic.validates_with(subject).then_some(topic)
     }
 
+    /// The topic whose access rules apply to this subject. A subject `TOPIC-RECORD` has one only while that topic lists `TOPIC-*`.
+    pub fn topic_governing(&self, subject: &SubjectName) -> Option<TopicName> {
+        if let Some(name) = subject.topic() {
+            return Some(name);
+        }
+        let name = subject.topic_of_record()?;
+        let has_pattern = self.topic_named(&name)?.subjects.pattern().is_some();
+        has_pattern.then_some(name)
+    }
+
     /// The topics that have this subject by name in `key_subjects` or `value_subjects`.
     pub fn topics_listing<'a>(
         &'a self,
