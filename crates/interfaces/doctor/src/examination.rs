@@ -12,6 +12,7 @@ use crate::findings::{Finding, Findings, Severity};
 use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
 use crate::unusable_schemas::{self, UnusableSchema};
+use crate::validating_topics::ValidatingTopics;
 use crate::validation::{self, DeletedSubject};
 use crate::{
     access_rules, conditions, nodes, placement, recoveries, takeover, topics, transactions,
@@ -74,9 +75,10 @@ impl Examination {
             _ => None,
         };
         let survey = survey?;
+        let (deleted_subjects, unusable_schemas) = Box::pin(check_subjects(admin)).await;
         Ok(Self {
-            deleted_subjects: Box::pin(validation::find(admin)).await,
-            unusable_schemas: Box::pin(unusable_schemas::find(admin)).await,
+            deleted_subjects,
+            unusable_schemas,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -104,9 +106,10 @@ impl Examination {
             Box::pin(admin.describe_quota_usage(None))
         );
         let survey = survey?;
+        let (deleted_subjects, unusable_schemas) = Box::pin(check_subjects(admin)).await;
         Ok(Self {
-            deleted_subjects: Box::pin(validation::find(admin)).await,
-            unusable_schemas: Box::pin(unusable_schemas::find(admin)).await,
+            deleted_subjects,
+            unusable_schemas,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -248,4 +251,20 @@ impl Examination {
 async fn key_names(admin: &Admin) -> Result<Vec<String>, ClientError> {
     let keys = admin.list_keys().await?;
     Ok(keys.into_iter().map(|key| key.name).collect())
+}
+
+/// A failure to read the subjects is reported once, with the deleted ones.
+async fn check_subjects(
+    admin: &Admin,
+) -> (
+    Result<Vec<DeletedSubject>, ClientError>,
+    Result<Vec<UnusableSchema>, ClientError>,
+) {
+    match ValidatingTopics::read(admin).await {
+        Ok(topics) => (
+            Ok(validation::find(&topics)),
+            unusable_schemas::find(admin, &topics).await,
+        ),
+        Err(error) => (Err(error), Ok(Vec::new())),
+    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_client::admin::{ClusterSurvey, SubscriptionDescription, SubscriptionDetails};
 use flotilla_client::internal::client_of;
-use flotilla_client::internal::subjects::{ListSubjectsRequest, call};
+use flotilla_client::internal::subjects;
 use flotilla_client::{
     Admin, ApiError, Client, ClientError, ErrorCode, FilterErrorPolicy, Timestamp, WorkName,
 };
@@ -36,7 +36,7 @@ pub(crate) async fn find(
     if filtering.is_empty() {
         return Ok(SchemaChecks::new());
     }
-    let has_subjects = has_subjects(&client).await?;
+    let has_subjects = subjects::any_exists(&client).await?;
     let checker = SchemaChecker::new(&client);
     let checks: Vec<_> = filtering
         .into_iter()
@@ -148,15 +148,6 @@ fn examine_failure(
             "deliver the skipped messages; this repeats the others too",
             about("subscription rewind", name, "HOURS"),
         );
-    }
-}
-
-async fn has_subjects(client: &Client) -> Result<bool, ClientError> {
-    match call(client, ListSubjectsRequest::default()).await {
-        Ok(page) => Ok(!page.subjects.is_empty() || !page.next_page_token.is_empty()),
-        // The node is of a release without the registry.
-        Err(error) if error.code() == ErrorCode::InvalidArgument => Ok(false),
-        Err(error) => Err(error),
     }
 }
 

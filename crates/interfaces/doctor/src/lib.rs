@@ -23,6 +23,7 @@ mod topics;
 mod transactions;
 mod unmatched_rules;
 mod unusable_schemas;
+mod validating_topics;
 mod validation;
 mod visibility;
 mod work;

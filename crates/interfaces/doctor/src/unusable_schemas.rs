@@ -3,38 +3,34 @@
 use std::time::Duration;
 
 use flotilla_client::internal::client_of;
-use flotilla_client::internal::subjects::{Subject, list_for};
+use flotilla_client::internal::subjects::Subject;
 use flotilla_client::{Admin, ApiError, ClientError, ErrorCode, TopicName};
 use flotilla_codec::{DecodeError, Decoder, SchemaKey};
-use flotilla_config::{SchemaValidation, SubjectSelection, TopicSubjects};
+use flotilla_config::SubjectSelection;
 use flotilla_types::{SchemaId, SubjectName};
 use tokio::time::timeout;
 
 use crate::command::about;
 use crate::findings::{Findings, Severity};
+use crate::validating_topics::ValidatingTopics;
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct UnusableSchema {
     topic: TopicName,
-    setting: &'static str,
+    /// `key` or `value`.
+    part: &'static str,
     subject: String,
     limitation: String,
 }
 
 /// Examines the latest version of each subject.
-pub(crate) async fn find(admin: &Admin) -> Result<Vec<UnusableSchema>, ClientError> {
-    let subjects = match list_for(admin, "").await {
-        Ok(listed) => listed.subjects,
-        // The node is of a release without the registry.
-        Err(error) if error.code() == ErrorCode::InvalidArgument => Vec::new(),
-        Err(error) => return Err(error),
-    };
-    if subjects.is_empty() {
-        return Ok(Vec::new());
-    }
-    match timeout(CHECK_TIMEOUT, find_among(admin, &subjects)).await {
+pub(crate) async fn find(
+    admin: &Admin,
+    topics: &ValidatingTopics,
+) -> Result<Vec<UnusableSchema>, ClientError> {
+    match timeout(CHECK_TIMEOUT, find_among(admin, topics)).await {
         Ok(found) => found,
         Err(_) => Err(ApiError::new(ErrorCode::Timeout, "the time is up").into()),
     }
@@ -43,7 +39,7 @@ pub(crate) async fn find(admin: &Admin) -> Result<Vec<UnusableSchema>, ClientErr
 pub(crate) fn examine(findings: &mut Findings, unusable: &[UnusableSchema]) {
     for UnusableSchema {
         topic,
-        setting,
+        part,
         subject,
         limitation,
     } in unusable
@@ -56,7 +52,11 @@ pub(crate) fn examine(findings: &mut Findings, unusable: &[UnusableSchema]) {
                 .add(Severity::Warning, "validation-schema-unusable", problem)
                 .remedy(
                     "check only the ids of the records",
-                    about("topic alter", topic, &format!("--config {setting}=id")),
+                    about(
+                        "topic alter",
+                        topic,
+                        &format!("--config {part}_validation=id"),
+                    ),
                 );
         });
     }
@@ -64,30 +64,19 @@ pub(crate) fn examine(findings: &mut Findings, unusable: &[UnusableSchema]) {
 
 async fn find_among(
     admin: &Admin,
-    subjects: &[Subject],
+    topics: &ValidatingTopics,
 ) -> Result<Vec<UnusableSchema>, ClientError> {
     let decoder = Decoder::new(client_of(admin));
     let mut found = Vec::new();
-    for topic in admin.export_manifest().await?.manifest.topics {
-        let listed = TopicSubjects::of_settings(&topic.config).map_err(ApiError::from)?;
-        let selections = [listed.of_keys(&topic.name), listed.of_values(&topic.name)];
-        for (selection, setting) in selections.iter().zip(SchemaValidation::KEYS) {
-            if topic
-                .config
-                .get(setting)
-                .is_none_or(|level| level != "full")
-            {
-                continue;
-            }
-            for subject in selected(subjects, selection) {
-                if let Some(limitation) = limitation_of(&decoder, subject).await? {
-                    found.push(UnusableSchema {
-                        topic: topic.name.clone(),
-                        setting,
-                        subject: subject.name.clone(),
-                        limitation,
-                    });
-                }
+    for validated in topics.parts.iter().filter(|validated| validated.is_full) {
+        for subject in selected(&topics.subjects, &validated.selection) {
+            if let Some(limitation) = limitation_of(&decoder, subject).await? {
+                found.push(UnusableSchema {
+                    topic: validated.topic.clone(),
+                    part: validated.part,
+                    subject: subject.name.clone(),
+                    limitation,
+                });
             }
         }
     }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_client::internal::subjects::{Subject, list_for};
-use flotilla_client::{Admin, ApiError, ClientError, ErrorCode, TopicName};
-use flotilla_config::{SchemaValidation, SubjectSelection, TopicSubjects};
+use flotilla_client::TopicName;
+use flotilla_client::internal::subjects::Subject;
+use flotilla_config::SubjectSelection;
 use flotilla_types::SubjectName;
 
 use crate::command::about;
 use crate::findings::{Findings, Severity};
+use crate::validating_topics::ValidatingTopics;
 
 #[derive(Debug)]
 pub(crate) struct DeletedSubject {
@@ -20,45 +21,22 @@ pub(crate) struct DeletedSubject {
     is_last: bool,
 }
 
-/// Reads the settings of topics only if a subject is deleted.
-pub(crate) async fn find(admin: &Admin) -> Result<Vec<DeletedSubject>, ClientError> {
-    let listed = match list_for(admin, "").await {
-        Ok(listed) => listed.subjects,
-        // The node is of a release without the registry.
-        Err(error) if error.code() == ErrorCode::InvalidArgument => return Ok(Vec::new()),
-        Err(error) => return Err(error),
-    };
-    let with_versions = listed
-        .into_iter()
-        .filter(|subject| !subject.versions.is_empty());
+pub(crate) fn find(topics: &ValidatingTopics) -> Vec<DeletedSubject> {
+    let subjects = topics.subjects.iter();
+    let with_versions = subjects.filter(|subject| !subject.versions.is_empty());
     let (deleted, live): (Vec<_>, Vec<_>) =
         with_versions.partition(|subject| subject.versions.iter().all(|version| version.deleted));
-    if deleted.is_empty() {
-        return Ok(Vec::new());
-    }
     let (deleted, live) = (names_of(&deleted), names_of(&live));
-    let mut found = Vec::new();
-    for topic in admin.export_manifest().await?.manifest.topics {
-        let subjects = TopicSubjects::of_settings(&topic.config).map_err(ApiError::from)?;
-        let selections = [
-            ("key", subjects.of_keys(&topic.name)),
-            ("value", subjects.of_values(&topic.name)),
-        ];
-        for ((part, selection), setting) in selections.into_iter().zip(SchemaValidation::KEYS) {
-            if topic.config.contains_key(setting)
-                && let Some((subject, is_last)) = deleted_of(&selection, &deleted, &live)
-            {
-                let topic = topic.name.clone();
-                found.push(DeletedSubject {
-                    topic,
-                    part,
-                    subject,
-                    is_last,
-                });
-            }
-        }
-    }
-    Ok(found)
+    let found = topics.parts.iter().filter_map(|validated| {
+        let (subject, is_last) = deleted_of(&validated.selection, &deleted, &live)?;
+        Some(DeletedSubject {
+            topic: validated.topic.clone(),
+            part: validated.part,
+            subject,
+            is_last,
+        })
+    });
+    found.collect()
 }
 
 pub(crate) fn examine(findings: &mut Findings, deleted: &[DeletedSubject]) {
@@ -118,7 +96,7 @@ fn deleted_of(
 }
 
 /// The cluster has only valid names.
-fn names_of(subjects: &[Subject]) -> BTreeSet<SubjectName> {
+fn names_of(subjects: &[&Subject]) -> BTreeSet<SubjectName> {
     let names = subjects
         .iter()
         .map(|subject| SubjectName::parse(&subject.name));

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use flotilla_client::internal::compute_share;
 use flotilla_client::internal::subjects::{
-    DescribeSubjectRequest, GetRegisteredSchemaRequest, Subject, call, list,
+    DescribeSubjectRequest, GetRegisteredSchemaRequest, Subject, call, list, list_if_supported,
 };
 use flotilla_client::{ApiError, Client, ClientError, Decoding, ErrorCode, TopicName};
 use flotilla_codec::{DecodeError, Decoder, Part, RegisteredSchema, Schema, SchemaKey};
 use flotilla_filter::{FieldUse, Filter};
-use flotilla_types::{SchemaId, SchemaType};
+use flotilla_types::{SchemaId, SchemaType, SubjectName};
 use tokio::time::timeout;
 
 use crate::limits::{FILTER_CHECK_SUBJECTS_MAX, FILTER_CHECK_VERSIONS_MAX, FILTER_TRIAL_MS_MAX};
@@ -84,12 +84,7 @@ impl SchemaChecker {
         topic: &TopicName,
         part: Part,
     ) -> Result<Vec<Subject>, ClientError> {
-        let mut subjects = match list(&self.client, &format!("{topic}-")).await {
-            Ok(listed) => listed.subjects,
-            // The node is of a release without the registry.
-            Err(error) if error.code() == ErrorCode::InvalidArgument => return Ok(Vec::new()),
-            Err(error) => return Err(error),
-        };
+        let mut subjects = list_if_supported(&self.client, &format!("{topic}-")).await?;
         subjects.retain(|subject| part_of(&subject.name, topic) == Some(part));
         let settings = topic_subjects::read(&self.client.admin(), topic).await?;
         let selection = match part {
@@ -190,13 +185,13 @@ impl SchemaCheck {
     }
 }
 
-/// The part of the topic's records that a subject is for. The name of a record has no hyphen, so `orders-eu-value` is not of `orders`.
+/// The part of the topic's records that a subject is for, if it is named after the topic.
 fn part_of(subject: &str, topic: &TopicName) -> Option<Part> {
-    match subject.strip_prefix(topic.as_str())?.strip_prefix('-')? {
-        "key" => Some(Part::Key),
-        rest if rest.contains('-') => None,
-        _ => Some(Part::Value),
+    let subject = SubjectName::parse(subject).ok()?;
+    if subject == SubjectName::of_keys(topic) {
+        return Some(Part::Key);
     }
+    (subject.owning_topic()? == *topic).then_some(Part::Value)
 }
 
 /// The subjects with the name of a record that have one of these schemas, unless one of `known` has it.

@@ -1,8 +1,11 @@
 //! Handles the parts of one request at the same time, so that they wait for the same round trip to a majority.
 
+use std::future::{pending, ready};
+use std::pin::pin;
+
 use futures::StreamExt;
-use futures::future::BoxFuture;
-use futures::stream::FuturesOrdered;
+use futures::future::{BoxFuture, join};
+use futures::stream::FuturesUnordered;
 
 /// For parts whose results are a few numbers.
 pub(super) const SMALL_PARTS_MAX: usize = 256;
@@ -15,18 +18,36 @@ pub(super) async fn each<'a, I, R>(
     running_max: usize,
     handle: impl Fn(&'a I) -> BoxFuture<'a, R>,
 ) -> Vec<R> {
-    let mut results = Vec::with_capacity(items.len());
-    let mut running = FuturesOrdered::new();
-    for item in items {
-        if running.len() == running_max {
-            results.extend(running.next().await);
+    let results = each_until(items, running_max, pending(), handle).await;
+    results.into_iter().flatten().collect()
+}
+
+/// Like [`each`], but ends with `expiry`. An item that is not complete by then has no result.
+pub(super) async fn each_until<'i, 'a, I, R>(
+    items: &'i [I],
+    running_max: usize,
+    expiry: impl Future<Output = ()>,
+    handle: impl Fn(&'i I) -> BoxFuture<'a, R>,
+) -> Vec<Option<R>> {
+    let mut expiry = pin!(expiry);
+    let mut results: Vec<_> = items.iter().map(|_| None).collect();
+    let mut waiting = items.iter().enumerate();
+    let mut running = FuturesUnordered::new();
+    loop {
+        while running.len() < running_max
+            && let Some((index, item)) = waiting.next()
+        {
+            running.push(join(ready(index), handle(item)));
         }
-        running.push_back(handle(item));
+        tokio::select! {
+            biased;
+            done = running.next() => match done {
+                Some((index, result)) => results[index] = Some(result),
+                None => return results,
+            },
+            () = &mut expiry => return results,
+        }
     }
-    while let Some(result) = running.next().await {
-        results.push(result);
-    }
-    results
 }
 
 /// Returns each topic with its partitions and their results.

@@ -2,16 +2,13 @@
 //! partitions elect leaders at the same time.
 
 use std::collections::HashMap;
-use std::future::ready;
 use std::hash::Hash;
-use std::pin::pin;
 use std::time::Duration;
 
-use futures::StreamExt;
-use futures::future::{BoxFuture, join};
-use futures::stream::FuturesUnordered;
+use futures::future::BoxFuture;
 use tokio::time::sleep;
 
+use super::concurrent::each_until;
 use super::response_error::ResponseError;
 use crate::codec::errors::KafkaError;
 
@@ -24,7 +21,7 @@ pub(super) const NO_TIMEOUT: i32 = 0;
 /// Returns each item with the outcome of `change`, in their order. As in Kafka, a `topic` that several items have is not
 /// changed, and gets one error. A change that is not complete after `timeout_ms` is reported as such. Clients send 0 or less
 /// to set no limit.
-pub(super) async fn change_all<'a, I, K: Eq + Hash + Sync + 'a, T>(
+pub(super) async fn change_all<'a, I, K: Eq + Hash + Sync + 'a, T: 'a>(
     items: &'a [I],
     topic: impl Fn(&'a I) -> &'a K,
     change: impl Fn(&'a I) -> BoxFuture<'a, Result<T, ResponseError>>,
@@ -40,34 +37,15 @@ pub(super) async fn change_all<'a, I, K: Eq + Hash + Sync + 'a, T>(
         }
     }
     let limit = u64::try_from(timeout_ms).ok().filter(|limit| *limit > 0);
-    let mut expiry = pin!(sleep(limit.map_or(Duration::MAX, Duration::from_millis)));
-    let mut outcomes: Vec<_> = distinct.iter().map(|_| None).collect();
-    let mut waiting = 0..distinct.len();
-    let mut running = FuturesUnordered::new();
-    loop {
-        while running.len() < CONCURRENT_MAX
-            && let Some(index) = waiting.next()
-        {
-            let item = distinct[index];
-            if counts.get(&topic(item)) == Some(&1) {
-                running.push(join(ready(index), change(item)));
-            } else {
-                let message = "the request names this more than once";
-                outcomes[index] = Some(Err(ResponseError::new(
-                    KafkaError::INVALID_REQUEST,
-                    message,
-                )));
-            }
+    let expiry = sleep(limit.map_or(Duration::MAX, Duration::from_millis));
+    let outcomes = each_until(&distinct, CONCURRENT_MAX, expiry, |&item| {
+        if counts.get(&topic(item)) == Some(&1) {
+            return change(item);
         }
-        tokio::select! {
-            biased;
-            done = running.next() => match done {
-                Some((index, outcome)) => outcomes[index] = Some(outcome),
-                None => break,
-            },
-            () = &mut expiry => break,
-        }
-    }
+        let message = "the request names this more than once";
+        Box::pin(async move { Err(ResponseError::new(KafkaError::INVALID_REQUEST, message)) })
+    })
+    .await;
     let timed_out = || {
         let message = format!(
             "the change was not complete within {timeout_ms} ms: check whether it was made"

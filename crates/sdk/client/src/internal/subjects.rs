@@ -17,7 +17,7 @@ pub use flotilla_types::{
 };
 
 use crate::core::Repeat;
-use crate::{Admin, Client, ClientError};
+use crate::{Admin, Client, ClientError, ErrorCode};
 
 /// Makes a call of the service `Subjects`, with retries. For a deletion, use [`delete`].
 pub async fn call<R>(client: &Client, request: R) -> Result<R::Response, ClientError>
@@ -48,24 +48,43 @@ pub async fn delete(
 
 /// Reads all pages of the subjects whose names begin with `prefix`.
 pub async fn list(client: &Client, prefix: &str) -> Result<ListSubjectsResponse, ClientError> {
-    list_for(&client.admin(), prefix).await
-}
-
-/// The same as [`list`].
-pub async fn list_for(admin: &Admin, prefix: &str) -> Result<ListSubjectsResponse, ClientError> {
     let mut all = ListSubjectsResponse::default();
     loop {
         let request = ListSubjectsRequest {
             prefix: prefix.to_owned(),
             page_token: all.next_page_token,
         };
-        let page = admin.core().call(Repeat::ReadOnly, request).await?;
+        let page = client.core.call(Repeat::ReadOnly, request).await?;
         all.subjects.extend(page.subjects);
         all.defaults = page.defaults;
         all.next_page_token = page.next_page_token;
         if all.next_page_token.is_empty() {
             return Ok(all);
         }
+    }
+}
+
+/// The subjects of [`list`]. A node of a release without the registry has none.
+pub async fn list_if_supported(client: &Client, prefix: &str) -> Result<Vec<Subject>, ClientError> {
+    let listed = empty_if_unsupported(list(client, prefix).await)?;
+    Ok(listed.subjects)
+}
+
+/// Whether the caller may describe any subject. Reads only the first page.
+pub async fn any_exists(client: &Client) -> Result<bool, ClientError> {
+    let page = empty_if_unsupported(call(client, ListSubjectsRequest::default()).await)?;
+    Ok(!page.subjects.is_empty() || !page.next_page_token.is_empty())
+}
+
+fn empty_if_unsupported(
+    listed: Result<ListSubjectsResponse, ClientError>,
+) -> Result<ListSubjectsResponse, ClientError> {
+    match listed {
+        // The node is of a release without the registry.
+        Err(error) if error.code() == ErrorCode::InvalidArgument => {
+            Ok(ListSubjectsResponse::default())
+        }
+        listed => listed,
     }
 }
 
