@@ -251,6 +251,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="FlotillaDeadSpace"}', value: 1}]
+  - name: KafkaVersionRefused
+    interval: 1m
+    input_series:
+      - {series: 'flotilla_node_conditions{kind="kafka-version-refused"}', values: '1x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="FlotillaKafkaVersionRefused"}', value: 1}]
   - name: ErasureOverdue
     interval: 1m
     input_series:

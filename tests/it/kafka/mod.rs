@@ -6,6 +6,7 @@ mod bad_input;
 mod fetch;
 mod groups;
 mod limits;
+mod old_versions;
 mod produce;
 pub(crate) mod protocol;
 mod requests;

@@ -65,6 +65,14 @@ impl Guarded {
         .await
     }
 
+    /// The state of the cluster as JSON, with the findings of `doctor`.
+    pub(crate) async fn findings(&self) -> String {
+        let request = HttpRequest::get("/v1/cluster")
+            .header("authorization", format!("Bearer {}", self.administrator));
+        let address = self.cluster.nodes()[0].http_address();
+        ask(&address, &request).await.unwrap().text()
+    }
+
     /// Publishes over HTTP through the node with this index.
     async fn post(&self, number: usize, topic: &str, key: &str) -> HttpResponse {
         let address = self.cluster.nodes()[number].http_address();

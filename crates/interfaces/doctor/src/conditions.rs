@@ -125,6 +125,12 @@ const KINDS: &[Kind] = &[
     },
     CONNECTIONS_EXHAUSTED,
     Kind {
+        code: "kafka-version-refused",
+        severity: Severity::Warning,
+        advice: "upgrade the client, or set its version of Kafka to one from 0.11 to 4.4: see \"Refused Kafka clients\" in the runbooks",
+        command: "",
+    },
+    Kind {
         code: "memory-exhausted",
         severity: Severity::Warning,
         advice: "find the clients that read or send slowly, which the log of the node names, or give the node more memory: see \"Sizing\" in the documentation",

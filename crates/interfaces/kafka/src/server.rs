@@ -7,7 +7,8 @@ use std::sync::Arc;
 use flotilla_ingress::{Callers, serve_connections};
 use flotilla_local::LocalBroker;
 use flotilla_net::{
-    Connection, Listener, Port, PortLimits, RefusalMessages, RemoteCertificate, Security,
+    Conditions, Connection, Listener, Port, PortLimits, RefusalMessages, RemoteCertificate,
+    Security,
 };
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
@@ -30,6 +31,7 @@ pub struct KafkaServer {
     member_ids: Arc<MemberIds>,
     departures: Arc<Departures>,
     share_drain: ShareDrain,
+    conditions: Conditions,
 }
 
 impl KafkaServer {
@@ -41,6 +43,7 @@ impl KafkaServer {
             member_ids: Arc::new(MemberIds::new()),
             departures: Arc::default(),
             share_drain: ShareDrain::default(),
+            conditions: Conditions::default(),
         }
     }
 
@@ -51,6 +54,12 @@ impl KafkaServer {
             share_drain,
             ..self
         }
+    }
+
+    /// Reports clients that need an operator in `conditions`.
+    #[must_use]
+    pub fn with_conditions(self, conditions: Conditions) -> Self {
+        Self { conditions, ..self }
     }
 
     /// Serves until `stop` is cancelled, and returns when all requests in progress have a response, or after
@@ -114,6 +123,7 @@ impl KafkaServer {
         );
         session.shares.drain = self.share_drain.clone();
         session.departures = Arc::clone(&self.departures);
+        session.conditions = self.conditions.clone();
         session.is_plain = stream.plain().is_some();
         async move { connection::serve(stream, Arc::new(session), &stop).await }
     }

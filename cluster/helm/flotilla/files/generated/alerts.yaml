@@ -340,6 +340,13 @@ groups:
           summary: 'Node {{ $labels.instance }} refuses connections'
           description: 'A port has reached its limit. The log names the client with the most connections. Run `flotilla doctor`.'
           runbook_url: 'docs/runbooks.md#connections'
+      - alert: FlotillaKafkaVersionRefused
+        expr: flotilla_node_conditions{kind="kafka-version-refused"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} refuses Kafka clients for the version of their requests'
+          description: 'These clients may not report the error. Run `flotilla doctor`, which names them.'
+          runbook_url: 'docs/runbooks.md#refused-kafka-clients'
       - alert: FlotillaMemoryShort
         expr: flotilla_node_conditions{kind=~"memory-exhausted|memory-near-limit"} > 0
         for: 5m

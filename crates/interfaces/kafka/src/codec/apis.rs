@@ -1,4 +1,5 @@
-//! The requests that this node knows, with their versions.
+//! The requests that this node knows, with their versions. Like Kafka 3.9, it serves each from version 0 on, except where that has
+//! records in a format from before Kafka 0.11.
 
 /// A kind of request, as ApiVersions announces it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,10 +55,10 @@ macro_rules! apis {
 apis! {
     0 Produce 0 to 13, flexible from 9;
     1 Fetch 4 to 18, flexible from 12;
-    2 ListOffsets 1 to 11, flexible from 6;
+    2 ListOffsets 0 to 11, flexible from 6;
     3 Metadata 0 to 13, flexible from 9;
-    8 OffsetCommit 2 to 10, flexible from 8;
-    9 OffsetFetch 1 to 10, flexible from 6;
+    8 OffsetCommit 0 to 10, flexible from 8;
+    9 OffsetFetch 0 to 10, flexible from 6;
     10 FindCoordinator 0 to 6, flexible from 3;
     11 JoinGroup 0 to 9, flexible from 6;
     12 Heartbeat 0 to 4, flexible from 4;
@@ -67,22 +68,22 @@ apis! {
     16 ListGroups 0 to 5, flexible from 3;
     17 SaslHandshake 0 to 1, flexible from NEVER;
     18 ApiVersions 0 to 5, flexible from 3;
-    19 CreateTopics 2 to 7, flexible from 5;
-    20 DeleteTopics 1 to 6, flexible from 4;
+    19 CreateTopics 0 to 7, flexible from 5;
+    20 DeleteTopics 0 to 6, flexible from 4;
     21 DeleteRecords 0 to 2, flexible from 2;
     22 InitProducerId 0 to 5, flexible from 2;
-    23 OffsetForLeaderEpoch 2 to 4, flexible from 4;
+    23 OffsetForLeaderEpoch 0 to 4, flexible from 4;
     24 AddPartitionsToTxn 0 to 3, flexible from 3;
     25 AddOffsetsToTxn 0 to 4, flexible from 3;
     26 EndTxn 0 to 5, flexible from 3;
-    27 WriteTxnMarkers 1 to 2, flexible from 1;
+    27 WriteTxnMarkers 0 to 2, flexible from 1;
     28 TxnOffsetCommit 0 to 6, flexible from 3;
-    29 DescribeAcls 1 to 3, flexible from 2;
-    30 CreateAcls 1 to 3, flexible from 2;
-    31 DeleteAcls 1 to 3, flexible from 2;
-    32 DescribeConfigs 1 to 4, flexible from 4;
+    29 DescribeAcls 0 to 3, flexible from 2;
+    30 CreateAcls 0 to 3, flexible from 2;
+    31 DeleteAcls 0 to 3, flexible from 2;
+    32 DescribeConfigs 0 to 4, flexible from 4;
     33 AlterConfigs 0 to 2, flexible from 2;
-    35 DescribeLogDirs 1 to 5, flexible from 2;
+    35 DescribeLogDirs 0 to 5, flexible from 2;
     36 SaslAuthenticate 0 to 2, flexible from 2;
     37 CreatePartitions 0 to 3, flexible from 2;
     42 DeleteGroups 0 to 3, flexible from 2;

@@ -4,24 +4,28 @@ use std::collections::HashSet;
 
 use flotilla_client::Client;
 
-use super::Handled;
 use super::response_error::{ResponseError, write_error};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
 use crate::limits::KAFKA_ACL_FILTERS_MAX;
-use crate::mapping::acl::Acl;
+use crate::mapping::acl::{Acl, LITERAL};
+
+/// The first version with patterns. In version 0, all names are literal.
+const PATTERNS_SINCE: i16 = 1;
 
 pub(super) async fn describe(
+    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
-    let found = find(client, &read_acl(request)?).await;
+    let found = find(client, &read_acl(call, request)?).await;
     response.throttle_time();
     write_error(response, found.as_ref().err());
     response.array(found.unwrap_or_default().1, |response, acl| {
-        write_resource(response, &acl);
+        write_resource(call, response, &acl);
         response.array([&acl], write_entry);
         response.end();
     });
@@ -30,12 +34,13 @@ pub(super) async fn describe(
 }
 
 pub(super) async fn create(
+    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
     let mut errors = Vec::new();
-    for acl in request.structures(read_acl)? {
+    for acl in request.structures(|request| read_acl(call, request))? {
         errors.push(grant(client, &acl).await.err());
     }
     response.throttle_time();
@@ -48,12 +53,13 @@ pub(super) async fn create(
 }
 
 pub(super) async fn delete(
+    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
     let mut outcomes = Vec::new();
-    for filter in request.structures(read_acl)? {
+    for filter in request.structures(|request| read_acl(call, request))? {
         // Each filter reads all rules.
         outcomes.push(match outcomes.len() {
             ..KAFKA_ACL_FILTERS_MAX => revoke(client, &filter).await,
@@ -68,7 +74,7 @@ pub(super) async fn delete(
         write_error(response, deleted.as_ref().err());
         response.array(deleted.unwrap_or_default(), |response, acl| {
             write_error(response, None);
-            write_resource(response, &acl);
+            write_resource(call, response, &acl);
             write_entry(response, &acl);
         });
         response.end();
@@ -117,11 +123,14 @@ async fn revoke(client: &Client, filter: &Acl) -> Result<Vec<Acl>, ResponseError
     Ok(acls)
 }
 
-fn read_acl(request: &mut Reader) -> Read<Acl> {
+fn read_acl(call: &Call, request: &mut Reader) -> Read<Acl> {
     Ok(Acl {
         resource_type: request.i8()?,
         name: request.nullable_string()?,
-        pattern_type: request.i8()?,
+        pattern_type: match call.version {
+            PATTERNS_SINCE.. => request.i8()?,
+            _ => LITERAL,
+        },
         principal: request.nullable_string()?,
         host: request.nullable_string()?,
         operation: request.i8()?,
@@ -129,10 +138,12 @@ fn read_acl(request: &mut Reader) -> Read<Acl> {
     })
 }
 
-fn write_resource(response: &mut Writer, acl: &Acl) {
+fn write_resource(call: &Call, response: &mut Writer, acl: &Acl) {
     response.i8(acl.resource_type);
     response.nullable_string(acl.name.as_deref());
-    response.i8(acl.pattern_type);
+    if call.version >= PATTERNS_SINCE {
+        response.i8(acl.pattern_type);
+    }
 }
 
 fn write_entry(response: &mut Writer, acl: &Acl) {

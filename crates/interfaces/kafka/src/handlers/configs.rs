@@ -16,7 +16,7 @@ use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
 use crate::mapping::broker_settings::{self, NodeFacts};
-use crate::mapping::setting::Setting;
+use crate::mapping::setting::{Setting, Source};
 use crate::mapping::topic_settings::{self, Changes, Operation};
 
 /// The kinds of resources.
@@ -55,7 +55,7 @@ pub(super) async fn describe(
         let resource = (request.i8()?, request.string()?);
         Ok((resource, vec![request.array(Reader::string)?]))
     })?;
-    let with_synonyms = request.bool()?;
+    let with_synonyms = call.version >= 1 && request.bool()?;
     let with_documentation = call.version >= 3 && request.bool()?;
     let (mut described, nodes) = (Vec::with_capacity(resources.len()), Nodes::new());
     for ((kind, name), key_lists) in merged(resources) {
@@ -78,17 +78,11 @@ pub(super) async fn describe(
         response.string(&name);
         response.array(settings.unwrap_or_default(), |response, setting| {
             let is_read_only = kind == BROKER;
-            write_setting(response, &setting, is_read_only);
-            let synonyms = with_synonyms.then(|| setting.synonyms());
-            response.array(
-                synonyms.unwrap_or_default(),
-                |response, (name, value, source)| {
-                    response.string(name);
-                    response.string(value);
-                    response.i8(source as i8);
-                    response.end();
-                },
-            );
+            write_setting(call, response, &setting, is_read_only);
+            if call.version >= 1 {
+                let synonyms = with_synonyms.then(|| setting.synonyms());
+                response.array(synonyms.unwrap_or_default(), write_synonym);
+            }
             if call.version >= 3 {
                 response.i8(setting.value_type as i8);
                 response.nullable_string(
@@ -104,13 +98,30 @@ pub(super) async fn describe(
 }
 
 /// Name, value and source, as in the responses of several requests.
-pub(super) fn write_setting(response: &mut Writer, setting: &Setting, is_read_only: bool) {
+pub(super) fn write_setting(
+    call: &Call,
+    response: &mut Writer,
+    setting: &Setting,
+    is_read_only: bool,
+) {
     response.string(setting.name);
     response.string(&setting.value);
     response.bool(is_read_only);
-    response.i8(setting.source as i8);
+    if call.version >= 1 {
+        response.i8(setting.source as i8);
+    } else {
+        let is_default = setting.source == Source::Default;
+        response.bool(is_default);
+    }
     let is_sensitive = false;
     response.bool(is_sensitive);
+}
+
+fn write_synonym(response: &mut Writer, (name, value, source): (&str, &str, Source)) {
+    response.string(name);
+    response.string(value);
+    response.i8(source as i8);
+    response.end();
 }
 
 async fn describe_topic(client: &Client, name: &str) -> Result<Vec<Setting>, ResponseError> {

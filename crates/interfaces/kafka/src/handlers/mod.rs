@@ -19,6 +19,7 @@ mod produce;
 mod producer_id;
 mod quotas;
 mod records;
+mod refused_version;
 mod repeats;
 mod response_error;
 mod sasl;
@@ -136,11 +137,13 @@ pub(crate) async fn begin(
             let refusal = api_versions::refuse(correlation_id);
             return Ok(Begun::with_response(futures::future::ready(refusal)));
         }
-        return Err(FatalRequestError::UnknownVersion {
+        let refusal = FatalRequestError::UnknownVersion {
             api: facts.name,
             version,
             versions,
-        });
+        };
+        refused_version::report(&call, &refusal).boxed().await;
+        return Err(refusal);
     }
     let is_login = matches!(
         facts.api,
@@ -259,9 +262,9 @@ impl Call {
             | Api::DeleteShareGroupOffsets => {
                 share::handle(self, client, request, response).boxed().await
             }
-            Api::DescribeAcls => access::describe(client, request, response).await,
-            Api::CreateAcls => access::create(client, request, response).await,
-            Api::DeleteAcls => access::delete(client, request, response).await,
+            Api::DescribeAcls => access::describe(self, client, request, response).await,
+            Api::CreateAcls => access::create(self, client, request, response).await,
+            Api::DeleteAcls => access::delete(self, client, request, response).await,
             Api::DescribeClientQuotas => quotas::describe(client, request, response).await,
             Api::AlterClientQuotas => quotas::alter(client, request, response).await,
             Api::Fetch => fetch::handle(self, client, request, response).await,

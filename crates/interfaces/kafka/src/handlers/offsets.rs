@@ -36,6 +36,9 @@ pub(super) async fn list(
 ) -> Handled {
     let version = call.version;
     let _replica = request.i32()?;
+    if version == 0 {
+        return list_in_version_0(client, request, response).await;
+    }
     let is_committed = version >= 2 && request.i8()? == READ_COMMITTED;
     let uncommitted = client.with_uncommitted_reads();
     let client = if is_committed { client } else { &uncommitted };
@@ -92,8 +95,68 @@ pub(super) async fn list(
     Ok(())
 }
 
+/// Version 0 asks for the offsets at which segments begin, newest first. The log of a partition counts as one segment.
+async fn list_in_version_0(
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
+    let topics = request.array(|request| {
+        let name = request.string()?;
+        let partitions =
+            request.array(|request| Ok((request.i32()?, (request.i64()?, request.i32()?))))?;
+        Ok((name, partitions))
+    })?;
+    let client = &client.with_uncommitted_reads();
+    let topics = merged_distinct(topics).into_iter();
+    let topics =
+        Vec::from_iter(topics.map(|(name, partitions)| (name, refuse_repeats(partitions))));
+    let found = each_partition(&topics, LARGE_PARTS_MAX, |name, &(index, wanted)| {
+        Box::pin(async move {
+            let (timestamp, count_max) = wanted?;
+            boundaries(client, name, index, timestamp, count_max).await
+        })
+    });
+    response.array(found.await, |response, (name, partitions)| {
+        response.string(name);
+        response.array(partitions, |response, (&(index, _), found)| {
+            response.i32(index);
+            response.i16(found.as_ref().err().unwrap_or(&KafkaError::NONE).0);
+            response.array(found.unwrap_or_default(), |response, offset| {
+                response.i64(offset.get() as i64);
+            });
+        });
+    });
+    Ok(())
+}
+
+/// The offset for a timestamp, and then the start of the log.
+async fn boundaries(
+    client: &Client,
+    name: &str,
+    index: i32,
+    timestamp: i64,
+    count_max: i32,
+) -> Result<Vec<Offset>, KafkaError> {
+    let (topic, partition) = place(name, index)?;
+    let wanted = match timestamp {
+        LATEST => OffsetSpec::Latest,
+        EARLIEST => OffsetSpec::Earliest,
+        0.. => OffsetSpec::Timestamp(Timestamp::from_millis(timestamp)),
+        _ => return Err(KafkaError::UNSUPPORTED_VERSION),
+    };
+    let count_max = usize::try_from(count_max).unwrap_or(0);
+    let mut offsets = Vec::new();
+    for spec in [wanted, OffsetSpec::Earliest].into_iter().take(count_max) {
+        let offset = offset_of(client, &topic, partition, spec).await;
+        offsets.push(offset.map_err(|error| KafkaError::of_read(&error))?);
+    }
+    offsets.dedup();
+    Ok(offsets)
+}
+
 /// As in Kafka, a request has one timestamp for a partition. Each one can take a search.
-fn refuse_repeats(partitions: Vec<(i32, i64)>) -> Vec<(i32, Result<i64, KafkaError>)> {
+fn refuse_repeats<T>(partitions: Vec<(i32, T)>) -> Vec<(i32, Result<T, KafkaError>)> {
     let mut indexes = HashSet::new();
     let checked = partitions.into_iter().map(|(index, timestamp)| {
         if indexes.insert(index) {
@@ -219,7 +282,7 @@ pub(super) async fn of_epochs(
     }
     let topics = request.array(|request| {
         let name = request.string()?;
-        let partitions = request.array(read_epoch)?;
+        let partitions = request.array(|request| read_epoch(call, request))?;
         request.end()?;
         Ok((name, partitions))
     })?;
@@ -229,13 +292,17 @@ pub(super) async fn of_epochs(
     let found = each_partition(&topics, SMALL_PARTS_MAX, |name, &(index, epoch)| {
         Box::pin(end_of_epoch(client, name, index, epoch))
     });
-    response.throttle_time();
+    if call.version >= 2 {
+        response.throttle_time();
+    }
     response.array(found.await, |response, (name, ends)| {
         response.string(name);
         response.array(ends, |response, (&(index, epoch), found)| {
             response.i16(found.err().unwrap_or(KafkaError::NONE).0);
             response.i32(index);
-            response.i32(epoch);
+            if call.version >= 1 {
+                response.i32(epoch);
+            }
             response.i64(found.unwrap_or(NONE));
             response.end();
         });
@@ -261,9 +328,11 @@ async fn end_of_epoch(
     Ok(survived.map_or(end, |survived| survived.get() as i64))
 }
 
-fn read_epoch(request: &mut Reader) -> Read<(i32, i32)> {
+fn read_epoch(call: &Call, request: &mut Reader) -> Read<(i32, i32)> {
     let index = request.i32()?;
-    let _current_epoch = request.i32()?;
+    if call.version >= 2 {
+        let _current_epoch = request.i32()?;
+    }
     let epoch = request.i32()?;
     request.end()?;
     Ok((index, epoch))

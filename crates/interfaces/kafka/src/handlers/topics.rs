@@ -7,7 +7,7 @@ use futures::FutureExt;
 
 use super::configs::{Operations, read_settings, write_setting};
 use super::each_topic::change_all;
-use super::response_error::{ResponseError, parse_name, write_error};
+use super::response_error::{ResponseError, code_of, parse_name, write_error};
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
@@ -56,7 +56,7 @@ pub(super) async fn create(
 ) -> Handled {
     let wanted = request.structures(read_wanted)?;
     let timeout_ms = request.i32()?;
-    let only_validates = request.bool()?;
+    let only_validates = call.version >= 1 && request.bool()?;
     let created = change_all(
         &wanted,
         |wanted| &wanted.name,
@@ -64,7 +64,9 @@ pub(super) async fn create(
         timeout_ms,
     )
     .await;
-    response.throttle_time();
+    if call.version >= 2 {
+        response.throttle_time();
+    }
     response.array(created, |response, (wanted, outcome)| {
         response.string(&wanted.name);
         let created = outcome.as_ref().ok().and_then(Option::as_ref);
@@ -72,14 +74,18 @@ pub(super) async fn create(
         if call.version >= 7 {
             response.uuid(topic.map_or(0, |topic| to_uuid(topic.id)));
         }
-        write_error(response, outcome.as_ref().err());
+        if call.version >= 1 {
+            write_error(response, outcome.as_ref().err());
+        } else {
+            response.i16(code_of(&outcome));
+        }
         if call.version >= 5 {
             response.i32(topic.map_or(DEFAULT, |topic| topic.partitions.len() as i32));
             response.i16(topic.map_or(-1, |topic| topic.replication_factor as i16));
             let settings = created.map(|(topic, keys)| topic_settings::describe(topic, keys));
             response.array(settings.unwrap_or_default(), |response, setting| {
                 let is_read_only = false;
-                write_setting(response, &setting, is_read_only);
+                write_setting(call, response, &setting, is_read_only);
                 response.end();
             });
         }
@@ -209,7 +215,9 @@ pub(super) async fn delete(
         timeout_ms,
     )
     .await;
-    response.throttle_time();
+    if call.version >= 1 {
+        response.throttle_time();
+    }
     response.array(deleted, |response, ((name, id), outcome)| {
         if call.version >= 6 {
             let found = outcome.as_ref().ok().map(TopicName::as_str);

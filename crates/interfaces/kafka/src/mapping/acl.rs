@@ -16,7 +16,7 @@ const TRANSACTIONAL_ID: i8 = 5;
 const CLUSTER_NAME: &str = "kafka-cluster";
 /// Pattern types. A filter with `MATCH` finds all ACLs that apply to a name.
 const MATCH: i8 = 2;
-const LITERAL: i8 = 3;
+pub(crate) const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 /// Permissions.
 const DENY: i8 = 2;

@@ -24,7 +24,7 @@ use flotilla_ingress::{
     Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
 };
 use flotilla_local::{KafkaAddresses, LocalBroker};
-use flotilla_net::RemoteCertificate;
+use flotilla_net::{Conditions, RemoteCertificate};
 use flotilla_types::Timestamp;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -58,6 +58,7 @@ pub(crate) struct Session {
     pub(crate) transaction: KnownTransaction,
     pub(crate) member_ids: Arc<MemberIds>,
     pub(crate) departures: Arc<Departures>,
+    pub(crate) conditions: Conditions,
     pub(crate) produce_order: Mutex<ProduceOrder>,
     pub(crate) throttle: Throttle,
     pub(crate) connected_at: Timestamp,
@@ -159,6 +160,7 @@ impl Session {
             opened_at: Instant::now(),
             is_turned_away: AtomicBool::new(false),
             departures: Arc::default(),
+            conditions: Conditions::default(),
             local,
             topic_names: TopicNames::default(),
             recoveries: KnownRecoveries::default(),

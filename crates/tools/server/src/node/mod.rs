@@ -132,7 +132,10 @@ pub(crate) async fn run(
         text_security,
         serving.clone(),
     )));
-    let kafka = |config| KafkaServer::new(config, callers.clone(), node.broker().local_interface());
+    let kafka = |config| {
+        KafkaServer::new(config, callers.clone(), node.broker().local_interface())
+            .with_conditions(status.own_conditions.clone())
+    };
     let share_drain = open_kafka_ports(config, ports.kafka, kafka, keyring, &tasks, &serving)?;
     // All ports must accept connections before the node is reported as ready.
     status.running(node.parts());

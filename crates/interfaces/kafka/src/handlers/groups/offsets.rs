@@ -13,7 +13,7 @@ use flotilla_client::{Client, ErrorCode, TopicId};
 use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
 
 use super::{error_of, group_error, parse_group, read_claim};
-use crate::codec::apis::NEVER;
+use crate::codec::apis::{Api, NEVER};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
@@ -52,9 +52,12 @@ pub(in crate::handlers) async fn commit(
 ) -> Handled {
     let version = call.version;
     let group = request.string()?;
-    let claim = Some(read_claim(request, call.field_since(INSTANCE_ID_SINCE))?)
-        .filter(|claim| claim.generation > 0);
-    if version <= 4 {
+    let claim = match version {
+        0 => None,
+        _ => Some(read_claim(request, call.field_since(INSTANCE_ID_SINCE))?),
+    };
+    let claim = claim.filter(|claim| claim.generation > 0);
+    if (2..=4).contains(&version) {
         let _retention = request.i64()?;
     }
     let (offsets, checked) =
@@ -174,6 +177,9 @@ pub(in crate::handlers) async fn read_offsets(
         } else {
             -1
         };
+        if call.facts.api == Api::OffsetCommit && call.version == 1 {
+            let _committed_at = request.i64()?;
+        }
         let metadata = request.nullable_string()?.unwrap_or_default();
         request.end()?;
         Ok((index, offset, epoch, metadata))
