@@ -35,6 +35,10 @@ impl LocalBroker for LocalInterface {
         self.api.node.leader_pins.clone()
     }
 
+    fn replica_bytes(&self, group: RaftGroupId) -> Option<u64> {
+        Some(self.api.node.raft.partition(group)?.stored_bytes())
+    }
+
     fn lacks_majority(&self) -> bool {
         majority::missing(&self.api.node, RaftGroupId::METADATA).is_some()
     }

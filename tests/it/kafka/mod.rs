@@ -7,6 +7,7 @@ mod fetch;
 mod groups;
 mod limits;
 mod old_versions;
+pub(crate) mod operators;
 mod produce;
 pub(crate) mod protocol;
 mod requests;

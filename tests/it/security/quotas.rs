@@ -165,7 +165,6 @@ async fn quotas_are_set_and_shown_through_all_interfaces() {
     for (user, key, value) in [
         ("shop", "producer_byte_rate", 0.0),
         ("shop", "request_percentage", 5.0),
-        ("nobody", "partitions", 1.0),
     ] {
         let response = kafka.ask(1, &alter_user(user, key, value)).await;
         assert_eq!(response.entries[0].error_code, INVALID_REQUEST);

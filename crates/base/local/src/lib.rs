@@ -11,7 +11,7 @@ mod queues;
 mod read;
 
 use flotilla_protocol::ApiError;
-use flotilla_types::{GroupId, NodeId, Principal, Timestamp};
+use flotilla_types::{GroupId, NodeId, Principal, RaftGroupId, Timestamp};
 use futures::future::BoxFuture;
 
 pub use append::{
@@ -54,6 +54,11 @@ pub trait LocalBroker: Send + Sync + 'static {
     /// The node that probably leads the coordinator of a group or a transactional id. The default is for a single node.
     fn coordinator_leader<'a>(&'a self, _name: &'a GroupId) -> BoxFuture<'a, Option<NodeId>> {
         Box::pin(std::future::ready(None))
+    }
+
+    /// The size of this node's replica of a partition, in bytes. `None` if it has none that can be used.
+    fn replica_bytes(&self, _group: RaftGroupId) -> Option<u64> {
+        None
     }
 
     /// The default is for a broker that transfers no leadership.

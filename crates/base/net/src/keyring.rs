@@ -22,6 +22,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::certificate::{CertificateNames, NodeDomain};
+use crate::client_verifier::ClientVerifier;
 use crate::conditions::Conditions;
 use crate::expiry::{Bundle, Expiries, ExpiryWatch, Purpose};
 
@@ -383,6 +384,8 @@ impl Loaded {
             &[domain.name_of(node), domain.any_node().to_owned()],
         )?;
         let clients = verifier(&files.authorities, &roots, clients)?;
+        let trusted = pem::certificates(&files.authorities)?;
+        let clients: Arc<dyn ClientCertVerifier> = Arc::new(ClientVerifier::new(clients, trusted));
         let presented = public.as_ref().unwrap_or(&own);
         let text = presented.server(&clients)?;
         let with = |config: &ServerConfig, protocols: &[&[u8]]| {

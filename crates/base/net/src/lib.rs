@@ -18,6 +18,7 @@
 mod admission;
 mod authority;
 mod certificate;
+mod client_verifier;
 mod conditions;
 mod connection;
 mod database;
@@ -38,6 +39,7 @@ mod tests;
 pub use admission::Admission;
 pub use authority::{DevAuthority, DevAuthorityError, IssuedFor};
 pub use certificate::{CertificateNames, NodeDomain, RemoteCertificate};
+pub use client_verifier::is_refused_certificate;
 pub use conditions::{Condition, Conditions};
 pub use connection::{ConnectionHandle, PortFullError, Role};
 pub use database::{ClientIdentity, DatabaseTls, ServerCheck};

@@ -1,7 +1,7 @@
 //! The state of a cluster at one time.
 
 use flotilla_client::admin::{
-    ArchiveDescription, ClusterSurvey, NodeReport, QuotaUsage, Surveyor, TransactionSummary,
+    ArchiveDescription, ClusterSurvey, NodeReport, Quota, QuotaUsage, Surveyor, TransactionSummary,
 };
 use flotilla_client::internal::SCHEDULED_TOPIC;
 use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
@@ -39,6 +39,8 @@ pub struct Examination {
     partly_hidden: Vec<&'static str>,
     /// Of the caller. `None` if the conditions of the nodes show all quotas.
     quota: Option<Result<QuotaUsage, ClientError>>,
+    /// Empty unless the whole cluster is examined.
+    all_quotas: Result<Vec<Quota>, ClientError>,
     scope: Scope,
 }
 
@@ -90,6 +92,7 @@ impl Examination {
             partly_hidden,
             archive: Some(archive),
             quota: None,
+            all_quotas: Box::pin(all_quotas(admin)).await,
             scope: Scope::Cluster,
         })
     }
@@ -121,6 +124,7 @@ impl Examination {
             partly_hidden: Vec::new(),
             archive: None,
             quota: Some(quota),
+            all_quotas: Ok(Vec::new()),
             scope: Scope::Visible,
         })
     }
@@ -142,6 +146,10 @@ impl Examination {
         if let Some(Ok(usage)) = &self.quota {
             crate::quota::examine(&mut findings, usage);
         }
+        crate::quota::examine_idle(
+            &mut findings,
+            self.all_quotas.as_deref().unwrap_or_default(),
+        );
         topics::examine(&mut findings, survey);
         validation::examine(
             &mut findings,
@@ -211,6 +219,7 @@ impl Examination {
                 "quotas",
                 self.quota.as_ref().and_then(|quota| quota.as_ref().err()),
             ),
+            ("quotas", self.all_quotas.as_ref().err()),
             (
                 "standbys and the archive",
                 self.archive
@@ -245,6 +254,14 @@ impl Examination {
         let rules = self.rules.as_deref().unwrap_or_default();
         unmatched_rules::examine(findings, rules, &callers);
         unmatched_rules::examine_administrators(findings, reports);
+    }
+}
+
+async fn all_quotas(admin: &Admin) -> Result<Vec<Quota>, ClientError> {
+    match admin.list_quotas().await {
+        // The node is of a release without quotas.
+        Err(error) if error.code() == ErrorCode::InvalidArgument => Ok(Vec::new()),
+        listed => listed,
     }
 }
 

@@ -1,7 +1,7 @@
 //! The quota of a caller that cannot see the conditions of the nodes.
 
 use flotilla_client::QuotaKind;
-use flotilla_client::admin::QuotaUsage;
+use flotilla_client::admin::{Quota, QuotaUsage};
 
 use crate::findings::{Findings, Severity};
 
@@ -19,5 +19,21 @@ pub(crate) fn examine(findings: &mut Findings, usage: &QuotaUsage) {
             "see what uses the space and remove that, or ask an administrator to raise the quota",
             "flotilla quota describe",
         );
+    }
+}
+
+pub(crate) fn examine_idle(findings: &mut Findings, quotas: &[Quota]) {
+    for quota in quotas {
+        let Some(warning) = &quota.warning else {
+            continue;
+        };
+        let principal = &quota.principal;
+        let problem = format!("the quota of {principal} is not in full effect: {warning}");
+        findings
+            .add(Severity::Note, "quota-without-effect", problem)
+            .remedy(
+                "remove it, unless it is prepared for later",
+                "flotilla quota list",
+            );
     }
 }

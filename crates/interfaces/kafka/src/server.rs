@@ -8,7 +8,7 @@ use flotilla_ingress::{Callers, serve_connections};
 use flotilla_local::LocalBroker;
 use flotilla_net::{
     Conditions, Connection, Listener, Port, PortLimits, RefusalMessages, RemoteCertificate,
-    Security,
+    Security, is_refused_certificate,
 };
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
@@ -131,8 +131,10 @@ impl KafkaServer {
 
 /// The client only sees that its connection is closed.
 fn on_failed_handshake(client: SocketAddr, error: &io::Error) {
-    // Health checks connect without sending anything.
-    if error.kind() == io::ErrorKind::InvalidData {
+    // Health checks connect without sending anything, which is not logged.
+    if is_refused_certificate(error) {
+        tracing::warn!(%client, %error, "refused the certificate of a Kafka client: it needs one for client authentication that an authority of tls.ca_file has signed, and that has not expired");
+    } else if error.kind() == io::ErrorKind::InvalidData {
         tracing::warn!(%client, %error, "the TLS handshake of a Kafka client failed: it needs security.protocol=SSL or SASL_SSL, and must trust the certificate of this node");
     }
 }

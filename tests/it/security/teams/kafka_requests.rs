@@ -6,6 +6,7 @@ use kafka_protocol::messages as wire;
 use kafka_protocol::protocol::Request;
 
 use super::fixture::Reply;
+use crate::kafka::operators::move_to_directory;
 use crate::kafka::protocol::{Connection, batch, text, topic_name};
 use crate::kafka::tools::{elect, quorum, reassign, set_password};
 use crate::security::quotas::alter_user;
@@ -149,6 +150,7 @@ async fn about_topics(to: &mut Connection, kind: &str) -> Option<Reply> {
             ask(to, 0, wire::DescribeTopicPartitionsRequest::default()).await
         }
         "DescribeLogDirs" => ask(to, 4, with!(wire::DescribeLogDirsRequest; topics: None)).await,
+        "AlterReplicaLogDirs" => ask(to, 2, move_to_directory("bravo.orders", "data")).await,
         "CreateTopics" => {
             let topic = with!(CreatableTopic; name: topic_name("bravo.other"), num_partitions: 1, replication_factor: 1);
             ask(to, 7, with!(wire::CreateTopicsRequest; topics: vec![topic])).await

@@ -16,7 +16,7 @@ const PSS_SIGNATURES: [AlgorithmIdentifier; 3] = [
     alg_id::RSA_PSS_SHA512,
 ];
 
-pub(super) type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
+pub(crate) type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
 
 pub(crate) struct Certificate<'a>(pub(crate) X509Certificate<'a>);
 
@@ -34,7 +34,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Whether the key of this certificate has made the signature, with one of the algorithms.
-    pub(super) fn has_signed(
+    pub(crate) fn has_signed(
         &self,
         message: &[u8],
         signature: &[u8],

@@ -6,26 +6,43 @@
 
 use rustls::CertificateError;
 use rustls::pki_types::UnixTime;
-use x509_parser::extensions::ParsedExtension;
+use x509_parser::extensions::{ExtendedKeyUsage, ParsedExtension};
 use x509_parser::x509::X509Version;
 
 use super::certificate::{Algorithms, Certificate};
 
-/// Number of certificates that a server may send besides its own.
+/// Number of certificates that the other end may send besides its own.
 const INTERMEDIATES_MAX: usize = 8;
 
-pub(super) struct Chain<'a> {
-    pub(super) trusted: &'a [Certificate<'a>],
-    pub(super) intermediates: &'a [Certificate<'a>],
-    pub(super) algorithms: Algorithms<'a>,
-    pub(super) now: UnixTime,
+/// The end of a connection that presents a certificate.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Holder {
+    Server,
+    Client,
+}
+
+pub(crate) struct Chain<'a> {
+    pub(crate) holder: Holder,
+    pub(crate) trusted: &'a [Certificate<'a>],
+    pub(crate) intermediates: &'a [Certificate<'a>],
+    pub(crate) algorithms: Algorithms<'a>,
+    pub(crate) now: UnixTime,
+}
+
+impl Holder {
+    const fn is_allowed_by(self, usage: &ExtendedKeyUsage<'_>) -> bool {
+        match self {
+            Self::Server => usage.server_auth,
+            Self::Client => usage.client_auth,
+        }
+    }
 }
 
 impl Chain<'_> {
-    /// Does not check the name of the server.
-    pub(super) fn verify(&self, server: &Certificate<'_>) -> Result<(), CertificateError> {
-        self.check(server)?;
-        let usage = server.0.key_usage();
+    /// Does not check the name of the holder.
+    pub(crate) fn verify(&self, presented: &Certificate<'_>) -> Result<(), CertificateError> {
+        self.check(presented)?;
+        let usage = presented.0.key_usage();
         let usage = usage.map_err(|_| CertificateError::BadEncoding)?;
         let usage = usage.map(|usage| usage.value);
         if usage.is_some_and(|may| {
@@ -33,13 +50,13 @@ impl Chain<'_> {
         }) {
             return Err(CertificateError::InvalidPurpose);
         }
-        let is_server = |trusted: &Certificate<'_>| trusted.0.as_raw() == server.0.as_raw();
+        let is_presented = |trusted: &Certificate<'_>| trusted.0.as_raw() == presented.0.as_raw();
         // The user trusts exactly these bytes, so the algorithm of their own signature does not matter.
-        if self.trusted.iter().any(is_server) && server.0.subject() == server.0.issuer() {
+        if self.trusted.iter().any(is_presented) && presented.0.subject() == presented.0.issuer() {
             return Ok(());
         }
         let intermediates = &self.intermediates[..self.intermediates.len().min(INTERMEDIATES_MAX)];
-        let mut subject = server;
+        let mut subject = presented;
         for below in 0..=intermediates.len() {
             let has_issued = |issuer: &&Certificate<'_>| {
                 may_issue(issuer, below)
@@ -70,7 +87,7 @@ impl Chain<'_> {
         }
         for extension in certificate.0.extensions() {
             match extension.parsed_extension() {
-                ParsedExtension::ExtendedKeyUsage(usage) if !usage.server_auth => {
+                ParsedExtension::ExtendedKeyUsage(usage) if !self.holder.is_allowed_by(usage) => {
                     return Err(CertificateError::InvalidPurpose);
                 }
                 ParsedExtension::BasicConstraints(_)
@@ -91,7 +108,7 @@ impl Chain<'_> {
     }
 }
 
-/// `below` is the number of authorities between this one and the server.
+/// `below` is the number of authorities between this one and the holder.
 fn may_issue(issuer: &Certificate<'_>, below: usize) -> bool {
     let issuer = &issuer.0;
     let (Ok(constraints), Ok(usage)) = (issuer.basic_constraints(), issuer.key_usage()) else {

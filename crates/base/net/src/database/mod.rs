@@ -1,7 +1,7 @@
 //! TLS for connections to databases. It accepts the certificates and keys that libpq accepts.
 
 pub(crate) mod certificate;
-mod chain;
+pub(crate) mod chain;
 mod identity;
 mod verifier;
 
@@ -18,7 +18,7 @@ use tokio_rustls::client::TlsStream;
 
 pub use self::identity::ClientIdentity;
 pub use self::verifier::ServerCheck;
-pub(crate) use self::verifier::Verifier;
+pub(crate) use self::verifier::{Verifier, readable};
 
 /// TLS settings for connections to a database server.
 pub struct DatabaseTls(Arc<ClientConfig>);

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, Uni
 use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
 use super::certificate::Certificate;
-use super::chain::Chain;
+use super::chain::{Chain, Holder};
 
 /// The codes of TLS for signatures by keys of the type RSA-PSS, each with the scheme that is computed in the same way.
 const PSS_KEY_SCHEMES: [(u16, SignatureScheme); 3] = [
@@ -93,6 +93,7 @@ impl Verifier {
     ) -> Result<(), CertificateError> {
         let server = Certificate::parse(certificate)?;
         let chain = Chain {
+            holder: Holder::Server,
             trusted: &readable(&self.trusted),
             intermediates: &readable(intermediates),
             algorithms: self.algorithms.all,
@@ -130,7 +131,7 @@ impl Verifier {
     }
 }
 
-fn readable<'a>(certificates: &'a [CertificateDer<'_>]) -> Vec<Certificate<'a>> {
+pub(crate) fn readable<'a>(certificates: &'a [CertificateDer<'_>]) -> Vec<Certificate<'a>> {
     let parsed = certificates.iter().map(|der| Certificate::parse(der));
     parsed.flatten().collect()
 }

@@ -10,18 +10,26 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use flotilla_dial::pem;
 use flotilla_types::{ErrorChain, NodeId};
 use metrics::{Counter, Gauge};
+use rcgen::SigningKey;
+use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
+use x509_parser::asn1_rs::{Any, FromDer};
 
+use crate::database::certificate::Certificate;
 use crate::{
     ClientCertificates, ClientTls, ClientTlsFiles, Connection, DevAuthority, IssuedFor, KeyFiles,
     Keyring, KeyringFiles, Listener, NodeDomain, PortKind, PortLimits, RefusalMessages, Security,
-    TlsError,
+    TlsError, is_refused_certificate,
 };
 
 /// Longer than anything here takes on a busy machine.
@@ -276,6 +284,97 @@ async fn trusted_certificate_identifies_the_client() {
         assert!(
             refused.to_string().contains("invalid peer certificate"),
             "{refused}"
+        );
+    }
+}
+
+/// A value in DER.
+fn der(tag: u8, content: &[u8]) -> Vec<u8> {
+    let [high, low] = u16::try_from(content.len()).unwrap().to_be_bytes();
+    let length = match content.len() {
+        ..128 => vec![low],
+        128..256 => vec![0x81, low],
+        _ => vec![0x82, high, low],
+    };
+    [&[tag][..], &length, content].concat()
+}
+
+/// A new certificate of `billing` without a version and extensions, which the authority in `signer` signs.
+fn of_version_1(authority: &DevAuthority, signer: &Path) -> (CertificateDer<'static>, KeyFiles) {
+    const SEQUENCE: u8 = 0x30;
+    const BIT_STRING: u8 = 3;
+    let files = client_files(authority, "billing");
+    let original = pem::certificates(&files.certificate).unwrap().remove(0);
+    let original = Certificate::parse(&original).unwrap().0;
+    let mut rest = Any::from_der(original.tbs_certificate.as_ref())
+        .unwrap()
+        .1
+        .data;
+    let mut fields = Vec::new();
+    while let Ok((after, _)) = Any::from_der(rest) {
+        fields.push(&rest[..rest.len() - after.len()]);
+        rest = after;
+    }
+    let signed = der(SEQUENCE, &fields[1..7].concat());
+    let key = fs::read_to_string(signer.join("ca-key.pem")).unwrap();
+    let signature = rcgen::KeyPair::from_pem(&key)
+        .unwrap()
+        .sign(&signed)
+        .unwrap();
+    let signature = der(BIT_STRING, &[&[0][..], &signature].concat());
+    let algorithm = fields[2];
+    let whole = der(SEQUENCE, &[&signed[..], algorithm, &signature].concat());
+    (whole.into(), files)
+}
+
+#[tokio::test]
+async fn certificate_of_version_1_identifies_a_client_that_has_its_key() {
+    let directory = TempDir::new().unwrap();
+    let other_directory = TempDir::new().unwrap();
+    let (authority, stranger) = (
+        authority(directory.path()),
+        authority(other_directory.path()),
+    );
+    let keyring = keyring(&authority, 1, ClientCertificates::Required);
+    let connect = async |port, version, certificate: &CertificateDer<'static>, key: &KeyFiles| {
+        let provider = pem::provider();
+        let key = provider
+            .key_provider
+            .load_private_key(pem::key(&key.key).unwrap());
+        let own = CertifiedKey::new(vec![certificate.clone()], key.unwrap());
+        let config = ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&[version])
+            .unwrap()
+            .with_root_certificates(pem::authorities(&authority.file()).unwrap())
+            .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
+        let (address, mut listener) = listen(Security::of(&keyring, port), 8).await;
+        let serving = async {
+            let mut connection = listener.accept().await;
+            connection.handshake().await?;
+            io::Result::Ok(principal(&connection))
+        };
+        let stream = TcpStream::connect(address).await.unwrap();
+        let asking = TlsConnector::from(Arc::new(config)).connect(address.ip().into(), stream);
+        soon(async { tokio::join!(serving, asking) }).await.0
+    };
+    let other_key = client_files(&stranger, "billing");
+    for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
+        let (forged, key) = of_version_1(&authority, other_directory.path());
+        let refused = connect(PortKind::Text, version, &forged, &key).await;
+        assert!(is_refused_certificate(&refused.unwrap_err()));
+
+        let (valid, key) = of_version_1(&authority, directory.path());
+        let accepted = connect(PortKind::Text, version, &valid, &key).await;
+        assert_eq!(accepted.unwrap().as_deref(), Some("billing"));
+        assert!(
+            connect(PortKind::Text, version, &valid, &other_key)
+                .await
+                .is_err()
+        );
+        assert!(
+            connect(PortKind::Peer, version, &valid, &key)
+                .await
+                .is_err()
         );
     }
 }

@@ -83,6 +83,7 @@ apis! {
     31 DeleteAcls 0 to 3, flexible from 2;
     32 DescribeConfigs 0 to 4, flexible from 4;
     33 AlterConfigs 0 to 2, flexible from 2;
+    34 AlterReplicaLogDirs 0 to 2, flexible from 2;
     35 DescribeLogDirs 0 to 5, flexible from 2;
     36 SaslAuthenticate 0 to 2, flexible from 2;
     37 CreatePartitions 0 to 3, flexible from 2;

@@ -49,6 +49,7 @@ impl KafkaError {
     pub(crate) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: Self = Self(53);
     pub(crate) const OPERATION_NOT_ATTEMPTED: Self = Self(55);
     pub(crate) const KAFKA_STORAGE_ERROR: Self = Self(56);
+    pub(crate) const LOG_DIR_NOT_FOUND: Self = Self(57);
     pub(crate) const SASL_AUTHENTICATION_FAILED: Self = Self(58);
     pub(crate) const UNKNOWN_PRODUCER_ID: Self = Self(59);
     pub(crate) const NON_EMPTY_GROUP: Self = Self(68);

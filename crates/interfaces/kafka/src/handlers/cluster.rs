@@ -32,6 +32,8 @@ pub(super) struct Brokers {
     pub(super) brokers: Vec<Broker>,
     /// The nodes that this one does not reach.
     down: Vec<NodeId>,
+    /// The brokers that are left out of `brokers`, because they are down.
+    fenced: Vec<Broker>,
 }
 
 pub(super) struct Broker {
@@ -56,16 +58,21 @@ impl Brokers {
             let down: Vec<_> = down.map(|(node, _)| node.id).collect();
             // A node without a majority may be the one that is cut off, so its clients must learn of the others.
             let is_minority = 2 * down.len() >= nodes.len();
-            let brokers = nodes
-                .into_iter()
-                .filter(|(node, _)| node.alive || is_minority)
-                .filter_map(|(node, zone)| read_broker(node, zone, listener));
-            let brokers: Vec<_> = brokers.collect();
+            let (mut brokers, mut fenced) = (Vec::new(), Vec::new());
+            for (node, zone) in nodes {
+                let list = if node.alive || is_minority {
+                    &mut brokers
+                } else {
+                    &mut fenced
+                };
+                list.extend(read_broker(node, zone, listener));
+            }
             if !brokers.is_empty() {
                 return Ok(Self {
                     cluster_id,
                     brokers,
                     down,
+                    fenced,
                 });
             }
             if Instant::now() >= deadline {
@@ -109,6 +116,15 @@ impl Brokers {
         self.brokers.iter().filter(move |broker| !is_down(broker))
     }
 
+    /// The brokers for DescribeCluster, each with whether it is fenced.
+    fn listed(&self, includes_fenced: bool) -> Vec<(&Broker, bool)> {
+        let mut listed: Vec<_> = self.brokers.iter().map(|broker| (broker, false)).collect();
+        if includes_fenced {
+            listed.extend(self.fenced.iter().map(|broker| (broker, true)));
+        }
+        listed
+    }
+
     pub(super) fn has(&self, node: i32) -> bool {
         self.reachable().any(|broker| broker.id == node)
     }
@@ -149,6 +165,7 @@ pub(super) async fn describe(
     } else {
         BROKERS
     };
+    let includes_fenced = call.version >= 2 && request.bool()?;
     let only_brokers = |code| {
         Err(ResponseError::new(
             code,
@@ -169,16 +186,15 @@ pub(super) async fn describe(
         response.i8(BROKERS);
     }
     let (cluster_id, brokers) = match &found {
-        Ok(found) => (found.cluster_id.as_str(), &found.brokers[..]),
-        Err(_) => ("", &[][..]),
+        Ok(found) => (found.cluster_id.as_str(), found.listed(includes_fenced)),
+        Err(_) => ("", Vec::new()),
     };
     response.string(cluster_id);
     response.i32(number(call.session.config.node));
-    response.array(brokers, |response, broker| {
+    response.array(brokers, |response, (broker, is_fenced)| {
         write_broker(response, broker);
         response.nullable_string(broker.rack.as_deref());
         if call.version >= 2 {
-            let is_fenced = false;
             response.bool(is_fenced);
         }
         response.end();

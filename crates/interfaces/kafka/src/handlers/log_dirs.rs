@@ -1,16 +1,20 @@
-//! DescribeLogDirs: the disk space of partitions.
+//! DescribeLogDirs and AlterReplicaLogDirs: the disk space of the replicas on this node, which has one directory for them.
 
 use std::collections::{BTreeMap, HashSet};
 
 use flotilla_client::Client;
 
-use super::repeats::merged;
+use super::admin::{Placements, require_alter_cluster};
+use super::repeats::{merged, merged_distinct};
+use super::response_error::ResponseError;
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
 
-/// The size is known for the partitions that this node leads.
+const DIRECTORY: &str = "data";
+
+/// The index and the size of each replica on this node, by topic.
 type Sizes = BTreeMap<String, Vec<(i32, i64)>>;
 
 pub(super) async fn describe(
@@ -44,7 +48,7 @@ pub(super) async fn describe(
     }
     response.array([sizes.unwrap_or_default()], |response, sizes| {
         response.i16(error.0);
-        response.string("data");
+        response.string(DIRECTORY);
         response.array(sizes, |response, (name, partitions)| {
             response.string(&name);
             response.array(partitions, |response, (index, bytes)| {
@@ -72,15 +76,67 @@ pub(super) async fn describe(
     Ok(())
 }
 
+/// Nothing moves. `kafka-reassign-partitions` sends this for a file that names the directory of each replica, as its rollback does.
+pub(super) async fn alter(
+    call: &Call,
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
+    let directories = request.structures(|request| {
+        let is_known = request.string()? == DIRECTORY;
+        request.structures(|request| {
+            let topic = request.string()?;
+            Ok((
+                topic,
+                request.array(|request| Ok((request.u32()?, is_known)))?,
+            ))
+        })
+    })?;
+    let topics = merged_distinct(directories.into_iter().flatten().collect());
+    let placements = read_placements(call, client, &topics).await;
+    let check = |topic: &str, index: u32, is_known: bool| match &placements {
+        Err(error) => error.code,
+        Ok(_) if !is_known => KafkaError::LOG_DIR_NOT_FOUND,
+        Ok(placements) => match placements.find(topic, index) {
+            // A replica that arrives later is in this directory too.
+            Ok(_) => KafkaError::NONE,
+            Err(error) => error.code,
+        },
+    };
+    response.throttle_time();
+    response.array(&topics, |response, (topic, partitions)| {
+        response.string(topic);
+        response.array(partitions, |response, &(index, is_known)| {
+            response.i32(index as i32);
+            response.i16(check(topic, index, is_known).0);
+            response.end();
+        });
+        response.end();
+    });
+    response.end();
+    Ok(())
+}
+
+async fn read_placements(
+    call: &Call,
+    client: &Client,
+    topics: &[(String, Vec<(u32, bool)>)],
+) -> Result<Placements, ResponseError> {
+    require_alter_cluster(client).await?;
+    Placements::of_topics(call.session.node_client()?, topics).await
+}
+
 async fn read_sizes(call: &Call, client: &Client) -> Result<Sizes, KafkaError> {
     let described = client.admin().describe_visible_partitions().await;
     let described = described.map_err(|error| KafkaError::of(&error))?;
     let mut sizes = Sizes::new();
     for partition in described.partitions {
-        let leader = partition.leader.map(|leader| leader.node);
-        if leader == Some(call.session.config.node) {
+        let mut replicas = partition.replicas.iter();
+        if replicas.any(|replica| replica.node == call.session.config.node) {
             let of_topic = sizes.entry(partition.topic.to_string()).or_default();
-            let bytes = partition.stored_bytes.unwrap_or_default() as i64;
+            let bytes = call.session.local.replica_bytes(partition.raft_group);
+            let bytes = bytes.unwrap_or_default() as i64;
             of_topic.push((partition.index.get() as i32, bytes));
         }
     }

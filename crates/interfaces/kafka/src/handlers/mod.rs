@@ -279,6 +279,7 @@ impl Call {
             Api::AlterConfigs => configs::replace(client, request, response).await,
             Api::IncrementalAlterConfigs => configs::alter(client, request, response).await,
             Api::DescribeLogDirs => log_dirs::describe(self, client, request, response).await,
+            Api::AlterReplicaLogDirs => log_dirs::alter(self, client, request, response).await,
             Api::DescribeCluster => cluster::describe(self, client, request, response).await,
             _ => admin::handle(self, client, request, response).boxed().await,
         }

@@ -28,6 +28,14 @@ const NONE: i64 = -1;
 /// An offset, and the timestamp of its record if it was looked up by time.
 type Found = Result<(i64, i64), KafkaError>;
 
+/// The clients of one request, with its isolation level.
+struct Lookup {
+    /// Finds offsets, which needs the right to describe the topic.
+    caller: Client,
+    /// Reads the timestamp of a record that `caller` has found. As in Kafka, that needs no right to consume.
+    node: Client,
+}
+
 pub(super) async fn list(
     call: &Call,
     client: &Client,
@@ -40,8 +48,17 @@ pub(super) async fn list(
         return list_in_version_0(client, request, response).await;
     }
     let is_committed = version >= 2 && request.i8()? == READ_COMMITTED;
-    let uncommitted = client.with_uncommitted_reads();
-    let client = if is_committed { client } else { &uncommitted };
+    let isolated = |client: &Client| {
+        if is_committed {
+            client.clone()
+        } else {
+            client.with_uncommitted_reads()
+        }
+    };
+    let lookup = &Lookup {
+        caller: isolated(client),
+        node: isolated(call.session.node_client()?),
+    };
     let topics = request.array(|request| {
         let name = request.string()?;
         let partitions = request.array(|request| {
@@ -73,7 +90,7 @@ pub(super) async fn list(
     let topics =
         Vec::from_iter(topics.map(|(name, partitions)| (name, refuse_repeats(partitions))));
     let found = each_partition(&topics, running_max, |name, &(index, timestamp)| {
-        Box::pin(async move { look_up(client, name, index, timestamp?).await })
+        Box::pin(async move { look_up(lookup, name, index, timestamp?).await })
     });
     response.array(found.await, |response, (name, offsets)| {
         response.string(name);
@@ -148,8 +165,7 @@ async fn boundaries(
     let count_max = usize::try_from(count_max).unwrap_or(0);
     let mut offsets = Vec::new();
     for spec in [wanted, OffsetSpec::Earliest].into_iter().take(count_max) {
-        let offset = offset_of(client, &topic, partition, spec).await;
-        offsets.push(offset.map_err(|error| KafkaError::of_read(&error))?);
+        offsets.push(offset_of(client, &topic, partition, spec).await?);
     }
     offsets.dedup();
     Ok(offsets)
@@ -175,18 +191,17 @@ pub(super) fn place(name: &str, index: i32) -> Result<(TopicName, PartitionIndex
         .ok_or(KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
-async fn look_up(client: &Client, name: &str, index: i32, timestamp: i64) -> Found {
+async fn look_up(lookup: &Lookup, name: &str, index: i32, timestamp: i64) -> Found {
     let (topic, partition) = place(name, index)?;
     let spec = match timestamp {
         LATEST | MAX_TIMESTAMP => OffsetSpec::Latest,
         EARLIEST | EARLIEST_LOCAL | LATEST_TIERED | EARLIEST_PENDING_UPLOAD => OffsetSpec::Earliest,
-        0.. => return first_since(client, &topic, partition, timestamp).await,
+        0.. => return first_since(lookup, &topic, partition, timestamp).await,
         _ => return Err(KafkaError::UNSUPPORTED_VERSION),
     };
-    let offset = offset_of(client, &topic, partition, spec).await;
-    let offset = offset.map_err(|error| KafkaError::of_read(&error))?;
+    let offset = offset_of(&lookup.caller, &topic, partition, spec).await?;
     match timestamp {
-        MAX_TIMESTAMP => with_max_timestamp(client, &topic, partition, offset).await,
+        MAX_TIMESTAMP => with_max_timestamp(lookup, &topic, partition, offset).await,
         // Only `DescribeArchive` reports the offsets of the archive.
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok((NONE, NONE)),
         _ => Ok((offset.get() as i64, NONE)),
@@ -195,7 +210,7 @@ async fn look_up(client: &Client, name: &str, index: i32, timestamp: i64) -> Fou
 
 /// Bisects the timestamps. The first guess is that of the last record, which is usually right.
 async fn with_max_timestamp(
-    client: &Client,
+    lookup: &Lookup,
     topic: &TopicName,
     partition: PartitionIndex,
     end: Offset,
@@ -203,15 +218,15 @@ async fn with_max_timestamp(
     let Some(last) = end.get().checked_sub(1) else {
         return Ok((NONE, NONE));
     };
-    let guess = record_at(client, topic, partition, Offset::new(last)).await;
+    let guess = record_at(&lookup.node, topic, partition, Offset::new(last)).await;
     let guess = guess.map_or(0, |(_, timestamp)| timestamp.max(0));
-    let mut best = first_since(client, topic, partition, guess).await?;
+    let mut best = first_since(lookup, topic, partition, guess).await?;
     // No record is later than `high`.
     let (mut high, mut is_first) = (i64::MAX, true);
     while best.0 != NONE && (0..high).contains(&best.1) {
         let probe = best.1 + 1 + if is_first { 0 } else { (high - best.1 - 1) / 2 };
         is_first = false;
-        match first_since(client, topic, partition, probe).await? {
+        match first_since(lookup, topic, partition, probe).await? {
             found if found.1 >= probe => best = found,
             _ => high = probe - 1,
         }
@@ -221,15 +236,14 @@ async fn with_max_timestamp(
 
 /// The first record whose timestamp is at least this one.
 async fn first_since(
-    client: &Client,
+    lookup: &Lookup,
     topic: &TopicName,
     partition: PartitionIndex,
     timestamp: i64,
 ) -> Found {
     let spec = OffsetSpec::Timestamp(Timestamp::from_millis(timestamp));
-    let offset = offset_of(client, topic, partition, spec).await;
-    let offset = offset.map_err(|error| KafkaError::of_read(&error))?;
-    record_at(client, topic, partition, offset).await
+    let offset = offset_of(&lookup.caller, topic, partition, spec).await?;
+    record_at(&lookup.node, topic, partition, offset).await
 }
 
 /// The first record from this offset on.
@@ -260,13 +274,15 @@ async fn offset_of(
     topic: &TopicName,
     partition: PartitionIndex,
     spec: OffsetSpec,
-) -> Result<Offset, ClientError> {
+) -> Result<Offset, KafkaError> {
+    let of = |error: ClientError| KafkaError::of_read(&error);
     let listed = client
         .admin()
         .list_offsets(topic, &[partition], spec)
-        .await?;
+        .await
+        .map_err(of)?;
     let offset = listed.into_iter().next().map(|listed| listed.offset);
-    offset.unwrap_or_else(|| Ok(Offset::new(0)))
+    offset.unwrap_or_else(|| Ok(Offset::new(0))).map_err(of)
 }
 
 /// Clients ask where the records of an earlier leader end, to find out whether some of those that they have read were
@@ -319,13 +335,13 @@ async fn end_of_epoch(
     index: i32,
     epoch: i32,
 ) -> Result<i64, KafkaError> {
-    let (end, _) = look_up(client, name, index, LATEST).await?;
     let (topic, partition) = place(name, index)?;
+    let end = offset_of(client, &topic, partition, OffsetSpec::Latest).await?;
     let recoveries = client.admin().topic_recoveries(&topic).await;
     let recoveries = recoveries.map_err(|error| KafkaError::of_read(&error))?;
     let survived =
         recovery_of(epoch).and_then(|known| recoveries.surviving_end_since(partition, known));
-    Ok(survived.map_or(end, |survived| survived.get() as i64))
+    Ok(survived.unwrap_or(end).get() as i64)
 }
 
 fn read_epoch(call: &Call, request: &mut Reader) -> Read<(i32, i32)> {

@@ -48,7 +48,8 @@ pub(super) async fn describe(
 
 pub(super) async fn alter(client: &Client, request: &mut Reader, response: &mut Writer) -> Handled {
     let entries = request.structures(read_entry)?;
-    let options = QuotaOptions::default().dry_run(request.bool()?);
+    // Tools create users and their quotas in any order. `doctor` reports a quota that limits nobody.
+    let options = QuotaOptions::default().force(true).dry_run(request.bool()?);
     let mut errors = Vec::with_capacity(entries.len());
     for entry in &entries {
         errors.push(match entries.len() > ENTRIES_MAX {

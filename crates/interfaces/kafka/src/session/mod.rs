@@ -194,6 +194,12 @@ impl Session {
         Ok(self.caller().await?.client.clone())
     }
 
+    /// The client with full access. It is only for facts that a request needs after the caller's right to that request was checked.
+    pub(crate) fn node_client(&self) -> Result<&Client, ClientError> {
+        let client = self.callers.node();
+        client.ok_or_else(|| to_client_error(AuthenticationError::Starting))
+    }
+
     /// The caller, whose credentials were checked a moment ago.
     pub(crate) async fn caller(&self) -> Result<Arc<CallerClient>, ClientError> {
         let credentials = {

@@ -44,7 +44,7 @@ pub(super) async fn elect(
     })?;
     let named = named.map(merged_distinct);
     let deadline = Deadline::after(request.i32()?);
-    let outcomes = elect_all(client, kind, named.as_deref(), deadline).await;
+    let outcomes = elect_all(call, client, kind, named.as_deref(), deadline).await;
     response.throttle_time();
     if call.version >= 1 {
         response.i16(code_of(&outcomes));
@@ -64,6 +64,7 @@ pub(super) async fn elect(
 
 /// Without names, the outcomes leave out the partitions that need no election.
 async fn elect_all(
+    call: &Call,
     client: &Client,
     kind: i8,
     named: Option<&[(String, Vec<u32>)]>,
@@ -77,7 +78,8 @@ async fn elect_all(
         ));
     }
     let placements = match named {
-        Some(topics) => Placements::of_topics(client, topics).await?,
+        // The right to alter the cluster covers every partition that the caller names.
+        Some(topics) => Placements::of_topics(call.session.node_client()?, topics).await?,
         None => Placements::of_all(client).await?,
     };
     let topics = named.map_or_else(|| placements.all_indexes(), <[_]>::to_vec);

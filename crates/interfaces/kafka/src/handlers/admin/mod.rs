@@ -15,6 +15,7 @@ use flotilla_client::Client;
 use flotilla_client::internal::may;
 use tokio::time::Instant;
 
+pub(super) use self::placements::Placements;
 use super::response_error::ResponseError;
 use super::{Call, Handled};
 use crate::codec::apis::Api;

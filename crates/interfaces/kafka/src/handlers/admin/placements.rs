@@ -15,12 +15,12 @@ const CHUNK_TOPICS: usize = 1_000;
 /// Topics with the outcome for each of their partitions.
 pub(super) type Outcomes = Vec<(String, Vec<(u32, Result<(), ResponseError>)>)>;
 
-pub(super) struct Placements {
+pub(in crate::handlers) struct Placements {
     topics: BTreeMap<TopicName, Result<TopicDescription, ResponseError>>,
 }
 
 impl Placements {
-    pub(super) async fn of_topics<T>(
+    pub(in crate::handlers) async fn of_topics<T>(
         client: &Client,
         topics: &[(String, T)],
     ) -> Result<Self, ResponseError> {
@@ -64,7 +64,7 @@ impl Placements {
         topics.collect()
     }
 
-    pub(super) fn find(
+    pub(in crate::handlers) fn find(
         &self,
         topic: &str,
         index: u32,

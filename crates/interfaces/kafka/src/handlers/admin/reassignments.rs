@@ -40,7 +40,7 @@ pub(super) async fn alter(
             .structures(|request| Ok((request.u32()?, request.nullable_array(Reader::i32)?)))?;
         Ok((topic, partitions))
     })?;
-    let outcomes = reassign_all(client, &targets, may_change_factor, deadline).await;
+    let outcomes = reassign_all(call, client, &targets, may_change_factor, deadline).await;
     response.throttle_time();
     if call.version >= 1 {
         response.bool(may_change_factor);
@@ -126,14 +126,17 @@ async fn moves(client: &Client) -> Result<BTreeMap<PartitionName, PlacementMove>
 }
 
 async fn reassign_all(
+    call: &Call,
     client: &Client,
     targets: &Targets,
     may_change_factor: bool,
     deadline: Deadline,
 ) -> Result<Outcomes, ResponseError> {
     require_alter_cluster(client).await?;
-    let placements = Placements::of_topics(client, targets.as_slice()).await?;
-    let moves = moves(client).await?;
+    // The right to alter the cluster covers every partition that the caller names.
+    let node = call.session.node_client()?;
+    let placements = Placements::of_topics(node, targets.as_slice()).await?;
+    let moves = moves(node).await?;
     let checks = Checks {
         placements,
         moves,
