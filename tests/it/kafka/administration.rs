@@ -73,7 +73,7 @@ pub(super) async fn alter(
     to.ask(1, &request).await.responses[0].error_code
 }
 
-async fn settings(
+pub(super) async fn settings(
     to: &mut Connection,
     kind: i8,
     name: &str,
@@ -92,7 +92,7 @@ async fn settings(
         .collect()
 }
 
-fn value_of(setting: &DescribeConfigsResourceResult) -> (&str, i8) {
+pub(super) fn value_of(setting: &DescribeConfigsResourceResult) -> (&str, i8) {
     (
         setting.value.as_ref().unwrap().as_str(),
         setting.config_source,

@@ -3,6 +3,7 @@
 mod acls;
 mod administration;
 mod bad_input;
+mod defaults;
 mod fetch;
 mod groups;
 mod limits;

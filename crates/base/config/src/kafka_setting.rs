@@ -203,6 +203,16 @@ impl KafkaSetting {
             .map(|(_, value)| value)
     }
 
+    /// The limit that applies instead of the result of [`Self::parse`], if that is a number outside of Flotilla's range.
+    pub fn replacement(&self, value: &str) -> Option<u64> {
+        let written: u64 = value.parse().ok()?;
+        let applied = match self.name {
+            "max.decompressed.message.bytes" => written.min(RECORD_BYTES_MAX as u64),
+            _ => self.counterpart_value(value)?.parse().ok()?,
+        };
+        (applied != written).then_some(applied)
+    }
+
     /// Kafka's form of a value of the counterpart.
     pub fn shown<'a>(&self, ours: &'a str) -> &'a str {
         if (self.name, ours) == ("max.compaction.lag.ms", "-1") {

@@ -26,6 +26,7 @@ mod subscription_settings;
 pub mod subscription_spelling;
 mod subscription_values;
 mod topic_config;
+mod topic_defaults;
 mod topic_profile;
 pub mod topic_spelling;
 mod topic_subjects;
@@ -51,5 +52,6 @@ pub use subscription_settings::{SubscriptionSettings, SubscriptionSettingsError}
 pub use topic_config::{
     CleanupPolicy, TopicConfig, TopicConfigError, Visibility, advice_for_confluent_setting,
 };
+pub use topic_defaults::TopicDefaults;
 pub use topic_profile::{TopicProfile, TopicProfileError};
 pub use topic_subjects::{SubjectSelection, TopicSubjects};

@@ -7,7 +7,7 @@ use flotilla_config::{TopicConfig, TopicSubjects};
 use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
 use flotilla_protocol::{ApiError, ErrorReason, group_names};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{MetadataCommand, MetadataState, ReplicaCommand, Work};
+use flotilla_state::metadata::{MetadataCommand, MetadataState, ReplicaCommand, Topic, Work};
 use flotilla_types::{
     ErrorCode, KeyName, Principal, PrincipalKind, RaftGroupId, SubjectName, TopicName,
 };
@@ -241,24 +241,43 @@ impl Node {
         let MetadataCommand::AlterTopic { name, .. } = command else {
             return Ok(());
         };
-        let caller = origin.caller();
         let before = self.state();
-        let denial = before.access_rules().denial(
-            caller,
-            AccessAction::Delete,
-            Resource::Topic(name.as_str()),
-        );
-        let Some(rule) = denial else {
+        let Some(old) = before.topic_named(name) else {
             return Ok(());
         };
-        let mut after = MetadataState::clone(&before);
-        drop(after.apply(command));
-        let configs = before.topic_named(name).zip(after.topic_named(name));
-        if self.may_everything(caller)
-            || !configs.is_some_and(|(old, new)| deletes_more(&old.config, &new.config))
+        let resource = Resource::Topic(name.as_str());
+        let rules = before.access_rules();
+        if rules
+            .denial(origin.caller(), AccessAction::Delete, resource)
+            .is_none()
         {
             return Ok(());
         }
+        let mut after = MetadataState::clone(&before);
+        drop(after.apply(command));
+        let new = after.topic_named(name).unwrap_or(old);
+        self.allow_new_retention(origin, old, &new.config)
+    }
+
+    /// The same for a topic that is to get the configuration `new`.
+    pub(crate) fn allow_new_retention(
+        &self,
+        origin: &Origin,
+        topic: &Topic,
+        new: &TopicConfig,
+    ) -> Result<(), ApiError> {
+        let (caller, name) = (origin.caller(), &topic.name);
+        if self.may_everything(caller) || !deletes_more(&topic.config, new) {
+            return Ok(());
+        }
+        let state = self.state();
+        let resource = Resource::Topic(name.as_str());
+        let Some(rule) = state
+            .access_rules()
+            .denial(caller, AccessAction::Delete, resource)
+        else {
+            return Ok(());
+        };
         let message = format!(
             "{caller} is not allowed to shorten the retention of topic:{name}, or to compact it: that deletes records, and the \
              rule `{rule}` denies it"

@@ -214,6 +214,7 @@ fn subject_of(state: &MetadataState, command: &MetadataCommand) -> Subject {
         }
         Command::CreateTopic { .. }
         | Command::AlterTopic { .. }
+        | Command::AlterTopicDefaults { .. }
         | Command::AddPartitions { .. }
         | Command::DeleteTopic { .. }
         | Command::RegisterSchema { .. }

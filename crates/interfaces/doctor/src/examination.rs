@@ -9,6 +9,7 @@ use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 use crate::decoding::{self, UndecodedKeys};
 use crate::filters::{self, SchemaChecks};
 use crate::findings::{Finding, Findings, Severity};
+use crate::idle_settings::{self, IdleSettings};
 use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
 use crate::unusable_schemas::{self, UnusableSchema};
@@ -33,6 +34,7 @@ pub struct Examination {
     second_queues: Result<SecondQueues, ClientError>,
     deleted_subjects: Result<Vec<DeletedSubject>, ClientError>,
     unusable_schemas: Result<Vec<UnusableSchema>, ClientError>,
+    idle_settings: Result<IdleSettings, ClientError>,
     /// `None` if the caller may not describe the cluster.
     archive: Option<Result<ArchiveDescription, ClientError>>,
     /// The kinds of things of which the caller may not describe all.
@@ -81,6 +83,7 @@ impl Examination {
         Ok(Self {
             deleted_subjects,
             unusable_schemas,
+            idle_settings: Box::pin(idle_settings::find(admin, &survey)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -113,6 +116,7 @@ impl Examination {
         Ok(Self {
             deleted_subjects,
             unusable_schemas,
+            idle_settings: Box::pin(idle_settings::find(admin, &survey)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -159,6 +163,9 @@ impl Examination {
             &mut findings,
             self.unusable_schemas.as_deref().unwrap_or_default(),
         );
+        if let Ok(idle) = &self.idle_settings {
+            idle_settings::examine(&mut findings, idle);
+        }
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
@@ -213,6 +220,7 @@ impl Examination {
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),
             ("recoveries", survey.recoveries.as_ref().err()),
+            ("settings of topics", self.idle_settings.as_ref().err()),
             ("subjects", self.deleted_subjects.as_ref().err()),
             ("validated schemas", self.unusable_schemas.as_ref().err()),
             (

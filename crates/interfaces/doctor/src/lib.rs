@@ -10,6 +10,7 @@ mod duration;
 mod examination;
 mod filters;
 mod findings;
+mod idle_settings;
 mod kept_connectors;
 mod nodes;
 mod owners;

@@ -1,4 +1,4 @@
-//! The quota of a caller that cannot see the conditions of the nodes.
+//! Quotas that limit nobody, and the quota of a caller that cannot see the conditions of the nodes.
 
 use flotilla_client::QuotaKind;
 use flotilla_client::admin::{Quota, QuotaUsage};

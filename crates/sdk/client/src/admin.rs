@@ -4,6 +4,7 @@
 //! Any node handles these calls. Read-only calls are retried on other nodes until the deadline. Calls that make
 //! changes are retried only after errors that are definite (the request was not applied).
 
+pub use crate::administration::ChangedTopicDefaults;
 pub use crate::administration::{
     AccessAnswer, AccessQuestion, Admin, AppliedManifest, ApplyOptions, ChangeCounts, ChangedRules,
     CheckedSchema, ClusterDescription, CompactionDescription, ConnectorChange,

@@ -1,7 +1,6 @@
 //! Converts the cluster's topics, subscriptions and connectors, and plans, to API messages.
 
 use flotilla_cdc_config::shown;
-use flotilla_config::TopicConfig;
 use flotilla_protocol::v1::topic_change::Kind;
 use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{MetadataState, Topic, Work, WorkId, WorkKind};
@@ -55,10 +54,14 @@ fn all_work(state: &MetadataState) -> impl Iterator<Item = (&WorkId, &Work)> {
 
 /// The current topics, subscriptions and connectors as a manifest. Applying it changes nothing.
 pub(super) fn write_manifest(state: &MetadataState) -> Result<v1::Manifest, ApiError> {
-    let defaults = TopicConfig::default().entries();
+    let of_cluster = state.topic_defaults();
+    let defaults = of_cluster.config().entries();
     let spec = |topic: &Topic| {
         let entries = topic.config.entries().into_iter().zip(&defaults);
-        let different = entries.filter(|(entry, default)| entry != *default);
+        let overrides = |key: &str| {
+            of_cluster.values().contains_key(key) && topic.explicit_defaults.contains(key)
+        };
+        let different = entries.filter(|(entry, default)| entry != *default || overrides(entry.0));
         v1::TopicSpec {
             name: topic.name.as_str().to_owned(),
             partitions: Some(topic.partition_count()),

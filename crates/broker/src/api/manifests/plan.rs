@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use flotilla_cdc_config::TopicPatterns;
-use flotilla_config::{TopicConfig, optional_settings};
+use flotilla_config::{TopicDefaults, optional_settings};
 use flotilla_protocol::ApiError;
 use flotilla_secrets::SecretKeys;
 use flotilla_state::metadata::{
@@ -152,7 +152,7 @@ impl Plan {
         for (name, topic) in &wanted.topics {
             let step = match state.topic_named(name) {
                 None => create(name, topic, rules).map(Some),
-                Some(present) => update(present, topic, rules),
+                Some(present) => update(present, state.topic_defaults(), topic, rules),
             };
             match step.map_err(|error| errors::about(name, error))? {
                 Some(step) => plan.take(step, &mut rehearsal)?,
@@ -281,6 +281,7 @@ fn create(name: &TopicName, wanted: &WantedTopic, rules: &Rules<'_>) -> Result<S
 /// `None` if the topic already matches.
 fn update(
     topic: &Topic,
+    defaults: &TopicDefaults,
     wanted: &WantedTopic,
     rules: &Rules<'_>,
 ) -> Result<Option<Step>, ApiError> {
@@ -293,17 +294,19 @@ fn update(
         fields.push(field("replication_factor", before, after));
     }
     let mut commands = Vec::new();
-    let mut config = changed_config(&topic.config, &wanted.config);
+    let mut config = changed_config(topic, defaults, wanted);
     config.extend(changed_optional_settings(topic, wanted));
     if !config.is_empty() {
-        let set = config
+        let (unset, set): (Vec<_>, Vec<_>) = config
+            .iter()
+            .partition(|field| field.after.is_none() || wanted.follows_default(&field.name));
+        let set = set
             .iter()
             .filter_map(|field| Some((field.name.to_string(), field.after.clone()?)));
-        let unset = config.iter().filter(|field| field.after.is_none());
         commands.push(MetadataCommand::AlterTopic {
             name: topic.name.clone(),
             set: set.collect(),
-            unset: unset.map(|field| field.name.to_string()).collect(),
+            unset: unset.iter().map(|field| field.name.to_string()).collect(),
         });
         fields.extend(config);
     }
@@ -352,12 +355,25 @@ fn more_partitions(topic: &Topic, wanted: &WantedTopic) -> Result<Option<(u32, u
     }
 }
 
-fn changed_config(before: &TopicConfig, after: &TopicConfig) -> Vec<Field> {
-    let pairs = before.entries().into_iter().zip(after.entries());
-    let different = pairs.filter(|((_, before), (_, after))| before != after);
-    different
-        .map(|((key, before), (_, after))| field(key, Some(before), Some(after)))
-        .collect()
+fn changed_config(topic: &Topic, defaults: &TopicDefaults, wanted: &WantedTopic) -> Vec<Field> {
+    let own: Vec<_> = topic.explicit_keys(defaults).collect();
+    let inherited = topic.default_config(defaults).entries();
+    let targets = wanted.config.entries().into_iter().zip(inherited);
+    let mut fields = Vec::new();
+    for ((key, before), ((_, written), (_, default))) in
+        topic.config.entries().into_iter().zip(targets)
+    {
+        let follows = wanted.follows_default(key);
+        let after = if follows { default } else { written };
+        if before != after {
+            fields.push(field(key, Some(before), Some(after)));
+        } else if !follows && !own.contains(&key) && defaults.values().contains_key(key) {
+            // The value becomes the topic's own, so that it stays when the default changes.
+            let before = format!("{before} (default of the cluster)");
+            fields.push(field(key, Some(before), Some(after)));
+        }
+    }
+    fields
 }
 
 fn changed_optional_settings(topic: &Topic, wanted: &WantedTopic) -> impl Iterator<Item = Field> {

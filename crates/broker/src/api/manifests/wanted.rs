@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_cdc_config::{Generation, Properties};
 use flotilla_config::{
-    QuotaLimits, QuotaSubject, SubscriptionSettings, TopicConfig, optional_settings,
+    QuotaLimits, QuotaSubject, SubscriptionSettings, TopicConfig, TopicDefaults, optional_settings,
 };
 use flotilla_config::{subscription_spelling, topic_spelling};
 use flotilla_protocol::topics::parse_config;
@@ -37,7 +37,7 @@ pub(super) struct Wanted {
 pub(super) struct WantedTopic {
     pub(super) partitions: Option<u32>,
     pub(super) replication_factor: Option<u32>,
-    /// The complete configuration: keys that the manifest does not name have their default.
+    /// The complete configuration: keys that the manifest does not name have their built-in default.
     pub(super) config: TopicConfig,
     pub(super) named_keys: BTreeSet<String>,
     /// Those of the [`optional_settings`] that the manifest turns on. The others are off.
@@ -100,6 +100,11 @@ impl Wanted {
 }
 
 impl WantedTopic {
+    /// Whether the manifest leaves this key to the default of the cluster.
+    pub(super) fn follows_default(&self, key: &str) -> bool {
+        TopicDefaults::KEYS.contains(&key) && !self.named_keys.contains(key)
+    }
+
     fn read(mut spec: v1::TopicSpec) -> Result<Self, ApiError> {
         spec.config = topic_spelling::exact_settings(&spec.config)?;
         let mut optional = BTreeMap::new();

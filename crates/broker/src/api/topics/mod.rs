@@ -3,6 +3,7 @@
 //! Names and configuration are validated here, before a command is proposed. Partition counts and replicas are
 //! validated by the metadata group, which has the authoritative state.
 
+mod defaults;
 mod delete_records;
 mod find_record;
 mod first_leaders;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_config::CleanupPolicy;
 use flotilla_config::topic_spelling::{exact_key, exact_settings};
+use flotilla_config::{CleanupPolicy, TopicDefaults};
 use flotilla_protocol::topics::{parse_settings, write_config};
 use flotilla_protocol::v1::topic_description::Result as Description;
 use flotilla_protocol::{ApiError, v1};
@@ -148,7 +148,7 @@ impl TopicService {
     }
 
     /// Proposes a change and waits until this node has applied it.
-    async fn change(&self, command: &MetadataCommand) -> Result<(), ApiError> {
+    pub(super) async fn change(&self, command: &MetadataCommand) -> Result<(), ApiError> {
         self.node.refuse_when_stopping()?;
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let placed = on_running_nodes(&self.node, command);
@@ -185,15 +185,15 @@ impl TopicService {
             ApiError::new(ErrorCode::ResultUnknown, message)
         })?;
         let leaders = find_leaders(&self.node, &[topic], &Origin::default()).await;
-        Ok(self.message(topic, &leaders))
+        Ok(self.message(topic, state.topic_defaults(), &leaders))
     }
 
-    fn message(&self, topic: &Topic, leaders: &Leaders) -> v1::Topic {
+    fn message(&self, topic: &Topic, defaults: &TopicDefaults, leaders: &Leaders) -> v1::Topic {
         let mut config = write_config(&topic.config);
         let mut others = topic.kafka_settings.clone();
         others.extend(topic.optional_settings());
         config.extend(others.clone());
-        let explicit_keys = topic.explicit_keys().map(str::to_owned);
+        let explicit_keys = topic.explicit_keys(defaults).map(str::to_owned);
         v1::Topic {
             id: topic.id.get(),
             name: topic.name.as_str().to_owned(),
@@ -264,6 +264,7 @@ impl LocalCall for v1::DescribeTopicsRequest {
     ) -> Result<Self::Response, ApiError> {
         service.node.refuse_when_stopping()?;
         let found = find_topics(&service.node, &self.names, &origin).await?;
+        let state = service.node.state();
         majority::note_if_missing(&service.node, RaftGroupId::METADATA, &origin);
         let known: Vec<_> = found
             .iter()
@@ -272,7 +273,9 @@ impl LocalCall for v1::DescribeTopicsRequest {
         let leaders = find_leaders(&service.node, &known, &origin).await;
         let topics = found.into_iter().map(|(name, found)| {
             let result = match found {
-                Ok(topic) => Description::Topic(service.message(&topic, &leaders)),
+                Ok(topic) => {
+                    Description::Topic(service.message(&topic, state.topic_defaults(), &leaders))
+                }
                 Err(error) => Description::Error(error.into()),
             };
             v1::TopicDescription {
@@ -419,7 +422,7 @@ pub(crate) fn refuse_compacted_internal(
 }
 
 /// Returns the cleanup policy that is set, or the default.
-fn check_changes(
+pub(super) fn check_changes(
     set: &BTreeMap<String, String>,
     reset: &[String],
 ) -> Result<CleanupPolicy, ApiError> {

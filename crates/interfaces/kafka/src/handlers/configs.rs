@@ -1,4 +1,4 @@
-//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The settings of a node can only be read: they are in its files.
+//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs.
 
 use flotilla_client::admin::KafkaNode;
 use flotilla_client::internal::{describe_topic_with_keys, list_kafka_nodes_with_zones};
@@ -8,6 +8,7 @@ use tokio::sync::OnceCell;
 
 use super::admin::group_settings::{self, GROUP};
 use super::admin::require_alter_cluster;
+use super::broker_configs::BrokerChanges;
 use super::each_topic::{NO_TIMEOUT, change_all};
 use super::repeats::merged;
 use super::response_error::{ResponseError, parse_name, write_error};
@@ -17,7 +18,7 @@ use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
 use crate::mapping::broker_settings::{self, NodeFacts};
 use crate::mapping::setting::{Setting, Source};
-use crate::mapping::topic_settings::{self, Changes, Operation};
+use crate::mapping::topic_settings::{self, Changes, ClusterDefaults, Operation};
 
 /// The kinds of resources.
 pub(super) const TOPIC: i8 = 2;
@@ -37,6 +38,17 @@ type Resource = (i8, String);
 pub(super) type Operations = Vec<(String, Operation)>;
 /// All nodes with their zones, which a request reads once.
 type Nodes = OnceCell<Vec<(KafkaNode, Option<String>)>>;
+
+/// The defaults of the cluster, which a request reads once.
+#[derive(Default)]
+pub(super) struct Defaults(OnceCell<ClusterDefaults>);
+
+impl Defaults {
+    pub(super) async fn read(&self, client: &Client) -> Result<&ClusterDefaults, ResponseError> {
+        let admin = client.admin();
+        Ok(self.0.get_or_try_init(|| admin.topic_defaults()).await?)
+    }
+}
 
 /// What happens to the settings that a request does not name.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -58,10 +70,11 @@ pub(super) async fn describe(
     let with_synonyms = call.version >= 1 && request.bool()?;
     let with_documentation = call.version >= 3 && request.bool()?;
     let (mut described, nodes) = (Vec::with_capacity(resources.len()), Nodes::new());
+    let defaults = Defaults::default();
     for ((kind, name), key_lists) in merged(resources) {
         let mut settings = match kind {
-            TOPIC => describe_topic(client, &name).await,
-            BROKER => describe_broker(call, client, &name, &nodes).await,
+            TOPIC => describe_topic(client, &name, &defaults).await,
+            BROKER => describe_broker(call, client, &name, &nodes, &defaults).await,
             GROUP => group_settings::describe(client, &name).await,
             _ => Err(unknown_kind()),
         };
@@ -77,7 +90,9 @@ pub(super) async fn describe(
         response.i8(kind);
         response.string(&name);
         response.array(settings.unwrap_or_default(), |response, setting| {
-            let is_read_only = kind == BROKER;
+            let is_default_of_topics =
+                || broker_settings::with_cluster_default().any(|(_, name)| name == setting.name);
+            let is_read_only = kind == BROKER && !is_default_of_topics();
             write_setting(call, response, &setting, is_read_only);
             if call.version >= 1 {
                 let synonyms = with_synonyms.then(|| setting.synonyms());
@@ -124,10 +139,15 @@ fn write_synonym(response: &mut Writer, (name, value, source): (&str, &str, Sour
     response.end();
 }
 
-async fn describe_topic(client: &Client, name: &str) -> Result<Vec<Setting>, ResponseError> {
+async fn describe_topic(
+    client: &Client,
+    name: &str,
+    defaults: &Defaults,
+) -> Result<Vec<Setting>, ResponseError> {
     let name = parse_name(name)?;
+    let defaults = defaults.read(client).await?;
     let (topic, keys) = describe_topic_with_keys(&client.admin(), &name).await?;
-    Ok(topic_settings::describe(&topic, &keys))
+    Ok(topic_settings::describe(&topic, &keys, defaults))
 }
 
 async fn describe_broker(
@@ -135,10 +155,11 @@ async fn describe_broker(
     client: &Client,
     name: &str,
     nodes: &Nodes,
+    defaults: &Defaults,
 ) -> Result<Vec<Setting>, ResponseError> {
-    // The defaults that clients have set for all brokers.
+    let defaults = defaults.read(client).await?;
     if name.is_empty() {
-        return Ok(Vec::new());
+        return Ok(broker_settings::describe_defaults(defaults));
     }
     let admin = client.admin();
     let read = || list_kafka_nodes_with_zones(&admin).map(|listed| listed.map(|(_, nodes)| nodes));
@@ -152,7 +173,11 @@ async fn describe_broker(
         zone: zone.as_deref(),
         default_replication_factor: nodes.len().min(USUAL_REPLICATION_FACTOR) as u32,
     };
-    Ok(broker_settings::describe(&call.session.config, &facts))
+    Ok(broker_settings::describe(
+        &call.session.config,
+        &facts,
+        defaults,
+    ))
 }
 
 /// Changes the named settings.
@@ -263,7 +288,7 @@ async fn change_one(
             changes.dry_run = only_validates;
             group_settings::change(client, &changes).await
         }
-        (BROKER, _) => change_broker(client, operations).await,
+        (BROKER, name) => change_broker(client, name, operations, others, only_validates).await,
         _ => Err(unknown_kind()),
     }
 }
@@ -281,7 +306,7 @@ async fn change_topic(
         .iter()
         .any(|(_, operation)| operation.needs_current_value())
     {
-        current = describe_topic(client, name.as_str()).await?;
+        current = describe_topic(client, name.as_str(), &Defaults::default()).await?;
     }
     let mut changes = match Changes::of(operations, &current) {
         Ok(changes) => changes,
@@ -306,20 +331,25 @@ async fn change_topic(
     Ok(())
 }
 
-/// Clients have set nothing, so resetting succeeds. Tools do that with the throttles after a reassignment.
 async fn change_broker(
     client: &Client,
+    name: &str,
     operations: &[(String, Operation)],
+    others: Others,
+    only_validates: bool,
 ) -> Result<(), ResponseError> {
     require_alter_cluster(client).await?;
-    let refused = operations.iter().find(|(name, operation)| {
-        *operation != Operation::Reset && !broker_settings::can_be_ignored(name)
-    });
-    match refused {
-        Some((name, _)) => Err(invalid_request(&format!(
-            "{name} cannot be changed through Kafka's protocol: a node has its own configuration"
-        ))),
-        None => Ok(()),
+    let mut changes = BrokerChanges::of(name, operations)?;
+    if name.is_empty() {
+        if others == Others::AreReset {
+            changes.reset_others();
+        }
+        changes.skip_needless_resets(&client.admin().topic_defaults().await?);
+    }
+    if only_validates {
+        changes.validate(client).await
+    } else {
+        changes.apply(client).await
     }
 }
 

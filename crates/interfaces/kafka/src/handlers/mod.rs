@@ -5,6 +5,7 @@ mod access;
 mod admin;
 mod api_versions;
 mod authorized;
+mod broker_configs;
 mod cluster;
 mod concurrent;
 mod configs;

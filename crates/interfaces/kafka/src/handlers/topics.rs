@@ -5,13 +5,14 @@ use flotilla_client::{Client, NewTopic, NodeId, TopicName};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use futures::FutureExt;
 
-use super::configs::{Operations, read_settings, write_setting};
+use super::configs::{Defaults, Operations, read_settings, write_setting};
 use super::each_topic::change_all;
 use super::response_error::{ResponseError, code_of, parse_name, write_error};
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::mapping::setting::Setting;
 use crate::mapping::topic_settings::{self, Changes};
 use crate::session::topic_ids::to_uuid;
 
@@ -36,8 +37,8 @@ struct Wanted {
     settings: Operations,
 }
 
-/// A new topic, and the keys of its configuration that were set.
-type Created = (TopicDescription, Vec<String>);
+/// A new topic with its settings.
+type Created = (TopicDescription, Vec<Setting>);
 
 pub(super) fn is_reserved(name: &TopicName) -> bool {
     RESERVED.contains(&name.as_str())
@@ -57,10 +58,11 @@ pub(super) async fn create(
     let wanted = request.structures(read_wanted)?;
     let timeout_ms = request.i32()?;
     let only_validates = call.version >= 1 && request.bool()?;
+    let defaults = &Defaults::default();
     let created = change_all(
         &wanted,
         |wanted| &wanted.name,
-        |wanted| create_one(call, client, wanted, only_validates).boxed(),
+        |wanted| create_one(call, client, wanted, defaults, only_validates).boxed(),
         timeout_ms,
     )
     .await;
@@ -82,10 +84,10 @@ pub(super) async fn create(
         if call.version >= 5 {
             response.i32(topic.map_or(DEFAULT, |topic| topic.partitions.len() as i32));
             response.i16(topic.map_or(-1, |topic| topic.replication_factor as i16));
-            let settings = created.map(|(topic, keys)| topic_settings::describe(topic, keys));
+            let settings = created.map(|(_, settings)| settings.as_slice());
             response.array(settings.unwrap_or_default(), |response, setting| {
                 let is_read_only = false;
-                write_setting(call, response, &setting, is_read_only);
+                write_setting(call, response, setting, is_read_only);
                 response.end();
             });
         }
@@ -116,6 +118,7 @@ async fn create_one(
     call: &Call,
     client: &Client,
     wanted: &Wanted,
+    defaults: &Defaults,
     only_validates: bool,
 ) -> Result<Option<Created>, ResponseError> {
     let mut topic = NewTopic::new(parse_name(&wanted.name)?);
@@ -127,6 +130,7 @@ async fn create_one(
     let changes =
         changes.map_err(|message| ResponseError::new(KafkaError::INVALID_CONFIG, message))?;
     topic.config.clone_from(&changes.set);
+    let defaults = defaults.read(client).await?;
     let admin = client.admin();
     let created = if wanted.assignments.is_empty() {
         let topic = with_counts(topic, wanted, call.session.config.default_partitions)?;
@@ -147,7 +151,9 @@ async fn create_one(
         created.map_err(ResponseError::of_assignment)?.topic
     };
     changes.log_without_effect(&wanted.name);
-    Ok(Some((created, changes.set.into_keys().collect())))
+    let keys: Vec<_> = changes.set.into_keys().collect();
+    let settings = topic_settings::describe(&created, &keys, defaults);
+    Ok(Some((created, settings)))
 }
 
 fn with_counts(

@@ -1,12 +1,12 @@
 //! The settings of a Kafka broker that tools read, with the values that describe a node.
 
-use flotilla_config::{KafkaEffect, KafkaSetting};
+use flotilla_config::{KafkaEffect, KafkaSetting, TopicDefaults};
 use flotilla_types::limits::{
     FETCH_BYTES_MAX, OFFSET_METADATA_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN,
 };
 
 use super::setting::{Setting, Source, ValueType};
-use super::topic_settings::default_of;
+use super::topic_settings::{ClusterDefaults, default_of};
 use crate::config::KafkaConfig;
 use crate::limits::KAFKA_REQUEST_BYTES_MAX;
 
@@ -23,8 +23,25 @@ pub(crate) fn can_be_ignored(name: &str) -> bool {
     name.starts_with("sasl.kerberos.") || name.ends_with(".threads")
 }
 
+/// The keys for which the cluster can have a default, each with the name of that default in Kafka.
+pub(crate) fn with_cluster_default() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let keys = TopicDefaults::KEYS.into_iter();
+    keys.filter_map(|key| Some((key, KafkaSetting::with_counterpart(key)?.synonym?)))
+}
+
+/// The settings of the default broker: those that are set for the cluster.
+pub(crate) fn describe_defaults(defaults: &ClusterDefaults) -> Vec<Setting> {
+    let mut settings = of_topics(1, defaults);
+    settings.retain(|setting| setting.source == Source::Cluster);
+    settings
+}
+
 /// Sorted by name.
-pub(crate) fn describe(config: &KafkaConfig, node: &NodeFacts<'_>) -> Vec<Setting> {
+pub(crate) fn describe(
+    config: &KafkaConfig,
+    node: &NodeFacts<'_>,
+    defaults: &ClusterDefaults,
+) -> Vec<Setting> {
     let factor = node.default_replication_factor;
     let own = own_values(config, node);
     let rack = node
@@ -39,22 +56,32 @@ pub(crate) fn describe(config: &KafkaConfig, node: &NodeFacts<'_>) -> Vec<Settin
             value_type,
             source: Source::Node,
             default: None,
+            cluster_default: None,
             has_effect: true,
         });
-    let of_topics = KafkaSetting::ALL.iter().filter_map(|setting| {
-        let (name, value) = setting.synonym.zip(default_of(setting, factor))?;
+    let mut settings: Vec<_> = own.chain(of_topics(factor, defaults)).collect();
+    settings.sort_by_key(|setting| setting.name);
+    settings
+}
+
+/// The settings of a broker that are the defaults of topics.
+fn of_topics(replication_factor: u32, defaults: &ClusterDefaults) -> Vec<Setting> {
+    let settings = KafkaSetting::ALL.iter().filter_map(|setting| {
+        let (name, built_in) = setting
+            .synonym
+            .zip(default_of(setting, replication_factor))?;
+        let of_cluster = defaults.get(&setting.key());
         Some(Setting {
             name,
-            value: value.clone(),
+            value: of_cluster.unwrap_or(&built_in).clone(),
             value_type: ValueType::of(setting.values),
-            source: Source::Default,
-            default: Some((name, value)),
+            source: of_cluster.map_or(Source::Default, |_| Source::Cluster),
+            default: Some((name, built_in)),
+            cluster_default: of_cluster.cloned(),
             has_effect: setting.effect != KafkaEffect::Nothing,
         })
     });
-    let mut settings: Vec<_> = own.chain(of_topics).collect();
-    settings.sort_by_key(|setting| setting.name);
-    settings
+    settings.collect()
 }
 
 #[rustfmt::skip]

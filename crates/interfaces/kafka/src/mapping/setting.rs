@@ -10,6 +10,8 @@ pub(crate) struct Setting {
     pub(crate) source: Source,
     /// The setting of a broker that applies if this one is not set, and its value.
     pub(crate) default: Option<(&'static str, String)>,
+    /// The default that the cluster has for that setting of a broker. It precedes `default`.
+    pub(crate) cluster_default: Option<String>,
     pub(crate) has_effect: bool,
 }
 
@@ -17,6 +19,7 @@ pub(crate) struct Setting {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Topic = 1,
+    Cluster = 3,
     Node = 4,
     Default = 5,
     Group = 8,
@@ -37,7 +40,7 @@ pub(crate) enum ValueType {
 impl Setting {
     /// The names, values and sources that determine the value, in the order of precedence.
     pub(crate) fn synonyms(&self) -> Vec<(&'static str, &str, Source)> {
-        let own = (self.source != Source::Default).then_some((
+        let own = (!matches!(self.source, Source::Default | Source::Cluster)).then_some((
             self.name,
             self.value.as_str(),
             self.source,
@@ -46,7 +49,9 @@ impl Setting {
             .default
             .as_ref()
             .map(|(name, value)| (*name, value.as_str(), Source::Default));
-        own.into_iter().chain(default).collect()
+        let of_cluster = default.zip(self.cluster_default.as_deref());
+        let of_cluster = of_cluster.map(|((name, ..), value)| (name, value, Source::Cluster));
+        own.into_iter().chain(of_cluster).chain(default).collect()
     }
 }
 

@@ -9,6 +9,9 @@ use super::setting::{Setting, Source, ValueType};
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
+/// The defaults that are set for the cluster, by our keys.
+pub(crate) type ClusterDefaults = BTreeMap<String, String>;
+
 /// What a request does with a setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
@@ -123,15 +126,29 @@ fn current_list<'a>(setting: &KafkaSetting, current: &'a [Setting]) -> Result<&'
 }
 
 /// The settings of a topic in which the given keys were set.
-pub(crate) fn describe(topic: &TopicDescription, explicit_keys: &[String]) -> Vec<Setting> {
+pub(crate) fn describe(
+    topic: &TopicDescription,
+    explicit_keys: &[String],
+    defaults: &ClusterDefaults,
+) -> Vec<Setting> {
     let described = KafkaSetting::ALL.iter().filter_map(|setting| {
         let default = default_of(setting, topic.replication_factor);
         let own =
             own_value(setting, &topic.config).filter(|_| explicit_keys.contains(&setting.key()));
+        // An internal topic does not follow it.
+        let of_cluster = defaults
+            .get(&setting.key())
+            .filter(|value| own.is_some() || topic.config.get(&setting.key()) == Some(value));
+        let (value, source) = match (own, of_cluster) {
+            (Some(own), _) => (own, Source::Topic),
+            (None, Some(value)) => (value.as_str(), Source::Cluster),
+            (None, None) => (default.as_deref()?, Source::Default),
+        };
         Some(Setting {
             name: setting.name,
-            source: own.map_or(Source::Default, |_| Source::Topic),
-            value: own.or(default.as_deref())?.to_owned(),
+            source,
+            value: value.to_owned(),
+            cluster_default: of_cluster.cloned(),
             value_type: ValueType::of(setting.values),
             default: setting.synonym.zip(default),
             has_effect: setting.effect != KafkaEffect::Nothing,

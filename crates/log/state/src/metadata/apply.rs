@@ -55,6 +55,9 @@ impl MetadataState {
                 is_internal,
             } => self.create_topic(name, *is_internal, *partitions, *replication_factor, config),
             MetadataCommand::AlterTopic { name, set, unset } => self.alter_topic(name, set, unset),
+            MetadataCommand::AlterTopicDefaults { set, unset } => {
+                self.alter_topic_defaults(set, unset)
+            }
             MetadataCommand::AddPartitions { name, total } => self.add_partitions(name, *total),
             MetadataCommand::DeleteTopic { name } => self.delete_topic(name),
             MetadataCommand::AllocateProducerIds { count } => self.allocate_producer_ids(*count),
@@ -256,7 +259,8 @@ impl MetadataState {
             subjects: TopicSubjects::default(),
             is_internal,
         };
-        topic.configure(config, &[], self.format_level)?;
+        topic.config = topic.default_config(&self.topic_defaults);
+        topic.configure(config, &[], &self.topic_defaults, self.format_level)?;
         let after = id.get().checked_add(1);
         let next_topic = TopicId::new(after.ok_or(MetadataRejection::IdsExhausted)?);
         let change = self.grow(topic, partitions)?;
@@ -275,7 +279,7 @@ impl MetadataState {
             .topics
             .get_mut(&id)
             .expect("invariant: a required topic exists");
-        let is_changed = topic.configure(set, unset, self.format_level)?;
+        let is_changed = topic.configure(set, unset, &self.topic_defaults, self.format_level)?;
         let change = is_changed.then_some(MetadataChange::TopicConfig { topic: id });
         Ok((MetadataOutcome::TopicAltered { id }, change))
     }

@@ -135,6 +135,11 @@ pub enum MetadataCommand {
     ArchiveInfo(ArchiveInfoCommand),
     /// From format level 3 on.
     Subjects(SubjectCommand),
+    /// Changes the defaults of the cluster, and with them each topic that has no value of its own. From format level 4 on.
+    AlterTopicDefaults {
+        set: Vec<(String, String)>,
+        unset: Vec<String>,
+    },
 }
 
 impl MetadataCommand {

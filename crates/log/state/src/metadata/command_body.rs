@@ -170,6 +170,8 @@ pub(super) enum CommandBody {
     ArchiveInfo(#[n(0)] ArchiveInfoCommand),
     #[n(33)]
     Subjects(#[n(0)] SubjectCommand),
+    #[n(35)]
+    AlterTopicDefaults(#[n(0)] Vec<(String, String)>, #[n(1)] Vec<String>),
 }
 
 impl CommandBody {
@@ -268,6 +270,9 @@ impl CommandBody {
             MetadataCommand::Restore(command) => Self::Restore(command),
             MetadataCommand::ArchiveInfo(command) => Self::ArchiveInfo(command),
             MetadataCommand::Subjects(command) => Self::Subjects(command),
+            MetadataCommand::AlterTopicDefaults { set, unset } => {
+                Self::AlterTopicDefaults(set, unset)
+            }
             MetadataCommand::AddKey { key } => Self::AddKey {
                 key: KeyImage::of(&key),
             },
@@ -386,6 +391,9 @@ impl CommandBody {
             Self::Restore(command) => MetadataCommand::Restore(command),
             Self::ArchiveInfo(command) => MetadataCommand::ArchiveInfo(command),
             Self::Subjects(command) => MetadataCommand::Subjects(command),
+            Self::AlterTopicDefaults(set, unset) => {
+                MetadataCommand::AlterTopicDefaults { set, unset }
+            }
             Self::AddKey { key } => MetadataCommand::AddKey {
                 key: key.read(WHAT)?,
             },

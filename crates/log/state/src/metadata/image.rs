@@ -12,7 +12,7 @@ use flotilla_types::{
 };
 use minicbor::{Decode, Encode};
 
-use super::access_image::AccessImage;
+use super::access_image::{AccessImage, contradiction};
 use super::kafka_admin::{GroupSettings, read_group_id};
 use super::quotas::{QuotasImage, read_principal};
 use super::replicas::ZonesImage;
@@ -90,6 +90,9 @@ struct StateImage {
     /// `None` if there are none. From format level 4 on.
     #[n(27)]
     absent_nodes: Option<Vec<u64>>,
+    /// `None` if there are none. From format level 4 on.
+    #[n(28)]
+    topic_defaults: Option<Vec<(String, String)>>,
 }
 
 #[derive(Encode, Decode)]
@@ -214,6 +217,8 @@ impl MetadataState {
                 .filter(|info| *info != ArchiveInfo::default()),
             subjects: SubjectsImage::unless_untouched(&self.subjects),
             absent_nodes: (!self.absent_nodes.is_empty()).then(|| absent_nodes.collect()),
+            topic_defaults: Some(Vec::from_iter(self.topic_defaults.values().clone()))
+                .filter(|values| !values.is_empty()),
             work: WorkImage::unless_untouched(&self.work),
             recoveries: (!self.recoveries.is_empty()).then(|| recoveries.collect()),
         };
@@ -256,6 +261,11 @@ impl MetadataState {
         for (group, settings) in image.group_settings.into_iter().flatten() {
             Arc::make_mut(&mut state.group_settings).insert(read_group_id(WHAT, &group)?, settings);
         }
+        let defaults = state
+            .topic_defaults
+            .changed(&image.topic_defaults.unwrap_or_default(), &[]);
+        let defaults = defaults.map_err(|_| contradiction(WHAT, "invalid defaults of topics"))?;
+        state.topic_defaults = defaults.into();
         for topic in image.topics {
             state.restore_topic(topic)?;
         }

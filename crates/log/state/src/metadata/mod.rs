@@ -31,6 +31,7 @@ mod staging;
 mod state;
 mod subjects;
 mod topic;
+mod topic_defaults;
 mod totals;
 mod work;
 

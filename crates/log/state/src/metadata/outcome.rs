@@ -290,6 +290,7 @@ impl MetadataChange {
         match self {
             Self::GroupsAdded { .. }
             | Self::TopicConfig { .. }
+            | Self::TopicDefaults
             | Self::Schema { .. }
             | Self::Restore
             | Self::GroupsRemoved { .. } => true,
@@ -319,6 +320,7 @@ impl MetadataChange {
             | Self::Node { .. }
             | Self::GroupsAdded { .. }
             | Self::TopicConfig { .. }
+            | Self::TopicDefaults
             | Self::Schema { .. }
             | Self::GroupsRemoved { .. }
             | Self::Zones
@@ -347,6 +349,7 @@ impl MetadataChange {
             Self::Several(changes) => changes.iter().any(Self::concerns_placement),
             Self::Node { .. }
             | Self::TopicConfig { .. }
+            | Self::TopicDefaults
             | Self::Schema { .. }
             | Self::Zones
             | Self::ProducerIds
@@ -403,6 +406,8 @@ pub enum MetadataChange {
     Restore,
     /// The settings of a group have changed.
     GroupSettings,
+    /// The defaults of the cluster have changed, and with them the configuration of any number of topics.
+    TopicDefaults,
     /// The cluster knows something else about its archive.
     ArchiveInfo,
     /// The schema registry has changed.

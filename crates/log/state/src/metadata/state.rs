@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use flotilla_config::TopicDefaults;
 use flotilla_types::{
     FoundingId, GroupId, NodeId, PartitionId, PartitionIndex, ProducerId, RaftGroupId, SubjectName,
     TopicId, TopicName, partition_of_key,
@@ -29,6 +30,7 @@ pub struct MetadataState {
     pub(super) zones: Arc<Zones>,
     pub(super) absent_nodes: BTreeSet<NodeId>,
     pub(super) topics: SharedMap<TopicId, Topic, Totals>,
+    pub(super) topic_defaults: Arc<TopicDefaults>,
     pub(super) next_topic: TopicId,
     pub(super) next_raft_group: RaftGroupId,
     pub(super) next_producer: ProducerId,
@@ -74,6 +76,7 @@ impl MetadataState {
             zones: Arc::default(),
             absent_nodes: BTreeSet::new(),
             topics: SharedMap::new(),
+            topic_defaults: Arc::default(),
             next_topic: TopicId::new(1),
             next_raft_group: RaftGroupId::new(RaftGroupId::METADATA.get() + 1),
             next_producer: ProducerId::new(0),

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_config::{
-    KafkaSetting, LocalRetention, SchemaValidation, TopicConfig, TopicConfigError, TopicSubjects,
-    ValidationLevel,
+    KafkaSetting, LocalRetention, SchemaValidation, TopicConfig, TopicConfigError, TopicDefaults,
+    TopicSubjects, ValidationLevel,
 };
 use flotilla_types::{
     NodeId, PartitionIndex, Principal, RaftGroupId, SubjectName, Timestamp, TopicId, TopicName,
@@ -24,7 +24,7 @@ pub struct Topic {
     pub id: TopicId,
     pub name: TopicName,
     pub config: TopicConfig,
-    /// The keys of `config` that were set to their default value, instead of being left out.
+    /// The keys of `config` that were set to the value of their default in this cluster, instead of being left out.
     pub explicit_defaults: BTreeSet<String>,
     /// The values of [`KafkaSetting`] by their stored keys. They include the [`LocalRetention`].
     pub kafka_settings: BTreeMap<String, String>,
@@ -151,8 +151,8 @@ impl Topic {
     }
 
     /// The keys of `config` that were set and not reset since.
-    pub fn explicit_keys(&self) -> impl Iterator<Item = &'static str> {
-        let defaults = TopicConfig::default().entries();
+    pub fn explicit_keys(&self, defaults: &TopicDefaults) -> impl Iterator<Item = &'static str> {
+        let defaults = self.default_config(defaults).entries();
         let entries = self.config.entries().into_iter();
         entries
             .filter(move |entry| {
@@ -166,9 +166,10 @@ impl Topic {
         &mut self,
         set: &[(String, String)],
         unset: &[String],
+        defaults: &TopicDefaults,
         level: FormatLevel,
     ) -> Result<bool, TopicConfigError> {
-        let defaults = TopicConfig::default().entries();
+        let defaults = self.default_config(defaults).entries();
         let mut config = self.config;
         let is_kafkas = |key: &str| {
             level >= Self::KAFKA_SETTINGS_LEVEL
@@ -391,6 +392,7 @@ mod tests {
         topic.configure(
             &[(key.to_owned(), value.to_owned())],
             &[],
+            &TopicDefaults::default(),
             FormatLevel::CURRENT,
         )
     }
@@ -430,7 +432,7 @@ mod tests {
         let tiered = [(TIERED.0.to_owned(), TIERED.1.to_owned())];
         assert!(
             orders()
-                .configure(&tiered, &[], FormatLevel::new(1))
+                .configure(&tiered, &[], &TopicDefaults::default(), FormatLevel::new(1))
                 .is_err()
         );
     }

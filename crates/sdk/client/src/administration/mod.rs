@@ -25,6 +25,7 @@ mod subscription_results;
 mod subscription_selection;
 mod subscription_state;
 pub(crate) mod subscriptions;
+mod topic_defaults;
 pub(crate) mod topics;
 mod transactions;
 mod verifications;
@@ -89,6 +90,7 @@ pub use subscriptions::{
     DetailedSubscription, NewSubscription, RedriveOptions, SubscriptionDescription,
     SubscriptionDetails, SubscriptionRequest, SubscriptionStart, SubscriptionsView,
 };
+pub use topic_defaults::ChangedTopicDefaults;
 pub use topics::TopicSettings;
 pub use topics::{NewTopic, TopicDescription, TopicPartition, TopicSummary};
 pub use transactions::{TransactionDescription, TransactionState, TransactionSummary};

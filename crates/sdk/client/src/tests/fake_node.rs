@@ -432,6 +432,20 @@ impl TopicAdmin for FakeNode {
         Err(Status::unimplemented("the fake keeps its records"))
     }
 
+    async fn describe_topic_defaults(
+        &self,
+        _request: Request<v1::DescribeTopicDefaultsRequest>,
+    ) -> Result<Response<v1::DescribeTopicDefaultsResponse>, Status> {
+        Err(Status::unimplemented("the fake is like an earlier release"))
+    }
+
+    async fn alter_topic_defaults(
+        &self,
+        _request: Request<v1::AlterTopicDefaultsRequest>,
+    ) -> Result<Response<v1::AlterTopicDefaultsResponse>, Status> {
+        Err(Status::unimplemented("the fake is like an earlier release"))
+    }
+
     async fn give_up_records(
         &self,
         _request: Request<v1::GiveUpRecordsRequest>,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_config::topic_spelling::{exact_key, exact_value, own_keys};
 use flotilla_config::{
-    KafkaEffect, KafkaSetting, TopicConfig, TopicProfile, TopicSubjects,
+    KafkaEffect, KafkaSetting, TopicConfig, TopicDefaults, TopicProfile, TopicSubjects,
     advice_for_confluent_setting, optional_settings,
 };
 
@@ -89,7 +89,7 @@ impl Settings {
         self
     }
 
-    /// The settings that differ from the defaults, with the keys and values of the cluster.
+    /// The settings that differ from the defaults, or may differ from those of a cluster, with the keys and values of the cluster.
     pub(super) fn to_config(&self) -> BTreeMap<String, String> {
         let mut config = TopicConfig::default();
         let defaults = config.entries();
@@ -101,9 +101,11 @@ impl Settings {
             let set = config.set(key, value);
             set.expect("invariant: every value was tried out when it was read");
         }
+        let overrides_cluster =
+            |key: &str| TopicDefaults::KEYS.contains(&key) && self.values.contains_key(key);
         let entries = config.entries().into_iter();
         entries
-            .filter(|entry| !defaults.contains(entry))
+            .filter(|entry| !defaults.contains(entry) || overrides_cluster(entry.0))
             .chain(optional)
             .map(|(key, value)| (key.to_owned(), value))
             .collect()
@@ -224,7 +226,10 @@ mod tests {
             config("retention: forever"),
             pairs([("retention_ms", "-1")])
         );
-        assert_eq!(config("retention_bytes: -1"), pairs([]));
+        assert_eq!(
+            config("retention_bytes: -1"),
+            pairs([("retention_bytes", "-1")])
+        );
         for number in ["6.048e+06", "'6.048e+06'", "6048000.0", "6048000"] {
             let text = format!("retention_ms: {number}");
             assert_eq!(
@@ -270,8 +275,11 @@ mod tests {
     }
 
     #[test]
-    fn default_values_are_not_sent() {
-        assert_eq!(config("retention: 7d\nvisibility: private"), pairs([]));
+    fn default_values_are_sent_only_if_a_cluster_can_have_others() {
+        assert_eq!(
+            config("retention: 7d\nvisibility: private"),
+            pairs([("retention_ms", "604800000")])
+        );
     }
 
     #[test]
@@ -294,6 +302,7 @@ mod tests {
             topic.or(&defaults).to_config(),
             pairs([
                 ("max_record_bytes", "1024"),
+                ("retention_ms", "604800000"),
                 ("schema_references", "false"),
                 ("visibility", "public"),
             ])

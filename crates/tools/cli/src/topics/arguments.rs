@@ -4,6 +4,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use flotilla_client::{NodeId, Offset, PartitionIndex, TopicName};
 use flotilla_config::TopicProfile;
 
+use super::defaults::DefaultsArgs;
 use super::give_up::GiveUpArgs;
 use crate::cluster::ChangeArgs;
 use crate::prompt::Confirmation;
@@ -22,6 +23,11 @@ pub enum TopicCommand {
     Describe(DescribeArgs),
     /// Change the configuration or the replication factor, or add partitions
     Alter(AlterArgs),
+    /// Show or change the defaults of the cluster for retention and record size
+    ///
+    /// A default applies to each topic without a value of its own, including existing ones. On a terminal, the command asks for
+    /// confirmation before it changes them.
+    Defaults(DefaultsArgs),
     /// Delete a topic with its records; this cannot be undone
     ///
     /// The disk space is available within a minute. On a terminal, the command asks for confirmation.

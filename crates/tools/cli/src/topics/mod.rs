@@ -1,6 +1,7 @@
-//! `topic`: create, list, describe, alter, delete, delete-records.
+//! `topic`: create, list, describe, alter, defaults, delete, delete-records.
 
 mod arguments;
+mod defaults;
 mod give_up;
 mod new_topic;
 mod render;
@@ -95,6 +96,7 @@ pub(crate) async fn run(command: TopicCommand, context: Context<'_>) -> Result<E
             }
             delete_records(args, &global.admin().await?, format, output).await
         }
+        TopicCommand::Defaults(args) => defaults::run(args, global, output, user).await,
         TopicCommand::GiveUp(args) => give_up::run(args, global, output, user).await,
     }
 }

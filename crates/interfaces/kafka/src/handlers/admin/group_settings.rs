@@ -111,6 +111,7 @@ pub(in crate::handlers) async fn describe(
             default: setting
                 .of_broker
                 .map(|name| (name, notation.print(setting.default))),
+            cluster_default: None,
             has_effect: true,
         }
     });

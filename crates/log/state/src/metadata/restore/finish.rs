@@ -41,6 +41,7 @@ pub(super) fn finished(
             .topic_named(&restore.hidden_name(wanted))
             .ok_or(CANCELED)?;
         let mut topic = saved_topic(&saved, wanted, plan.scope)?;
+        topic.keep_values(&saved.topic_defaults, &state.topic_defaults);
         topic.partitions.clone_from(&hidden.partitions);
         topic.is_factor_chosen &= topic.replication_factor == hidden.replication_factor;
         topic.replication_factor = hidden.replication_factor;
@@ -65,6 +66,7 @@ pub(super) fn finished(
             topic.configure(
                 &[("retention_ms".to_owned(), "-1".to_owned())],
                 &[],
+                &state.topic_defaults,
                 state.format_level,
             )?;
         }
@@ -275,6 +277,9 @@ fn succeed(state: &mut MetadataState, saved: &MetadataState, plan: &RestorePlan,
     state.group_settings = saved.group_settings.clone();
     if state.format_level >= SubjectCommand::LEVEL {
         state.subjects = saved.subjects.clone();
+    }
+    if state.format_level >= MetadataState::TOPIC_DEFAULTS_LEVEL {
+        state.topic_defaults = saved.topic_defaults.clone();
     }
     state.founder_level = saved.founder_level;
     // The empty cluster may have written to another archive.

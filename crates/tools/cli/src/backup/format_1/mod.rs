@@ -4,6 +4,7 @@
 //! and without a majority.
 
 mod catalog;
+mod defaults;
 mod quotas;
 mod record_file;
 mod restore;

@@ -11,7 +11,7 @@ use flotilla_config::{SchemaValidation, TopicSubjects};
 
 use super::catalog::{Catalog, SavedTopic};
 use super::record_file::RecordReader;
-use super::{blocking, subjects};
+use super::{blocking, defaults, subjects};
 use crate::Exit;
 use crate::backup::arguments::RestoreArgs;
 use crate::backup::named_schemas::SearchedSchemas;
@@ -274,12 +274,13 @@ async fn restore_topic(
             .await
             .map_err(failed("a schema"))?;
     }
+    let config = defaults::to_restore(&topic.config, &defaults::read(&admin).await?);
     let reset = loading()
         .into_keys()
-        .filter(|key| !topic.config.contains_key(key))
+        .filter(|key| !config.contains_key(key))
         .collect();
     admin
-        .alter_topic(&name, topic.config.clone(), reset)
+        .alter_topic(&name, config, reset)
         .await
         .map_err(failed("the configuration"))?;
     Ok(())

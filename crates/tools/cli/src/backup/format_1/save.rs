@@ -13,10 +13,10 @@ use flotilla_client::{
     OutOfRange, PartitionIndex, PartitionName, StaleReads, TopicName, TopicSpec, Until,
 };
 
-use super::blocking;
 use super::catalog::{Catalog, FORMAT, SavedPartition, SavedTopic};
 use super::quotas::SavedQuotas;
 use super::record_file::RecordWriter;
+use super::{blocking, defaults};
 use crate::backup::arguments::BackupArgs;
 use crate::backup::progress::Progress;
 use crate::context::Context;
@@ -55,6 +55,7 @@ async fn save(
     let Export {
         exported, quotas, ..
     } = configuration(&admin, args, &mut progress.gaps.unread).await?;
+    let defaults = defaults::read(&admin).await?;
     let mut specs = choose(&exported.manifest.topics, &args.topics)?;
     if args.topics.is_empty() {
         specs = readable(&admin, specs, &mut progress.gaps.unread).await;
@@ -73,7 +74,7 @@ async fn save(
             name: spec.name.to_string(),
             number,
             replication_factor: spec.replication_factor,
-            config: spec.config.clone(),
+            config: defaults::to_save(&spec.config, &defaults),
             schemas: schemas.into_iter().map(|version| version.schema).collect(),
             partitions: Vec::new(),
             subject_versions: Vec::new(),
