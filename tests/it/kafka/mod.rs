@@ -3,9 +3,12 @@
 mod acls;
 mod administration;
 mod bad_input;
+mod defaults;
 mod fetch;
 mod groups;
 mod limits;
+mod old_versions;
+pub(crate) mod operators;
 mod produce;
 pub(crate) mod protocol;
 mod requests;

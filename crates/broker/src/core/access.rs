@@ -7,7 +7,7 @@ use flotilla_config::{TopicConfig, TopicSubjects};
 use flotilla_protocol::services::{service_of_dead_letters, service_of_group, service_of_inbox};
 use flotilla_protocol::{ApiError, ErrorReason, group_names};
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::metadata::{MetadataCommand, MetadataState, ReplicaCommand, Work};
+use flotilla_state::metadata::{MetadataCommand, MetadataState, ReplicaCommand, Topic, Work};
 use flotilla_types::{
     ErrorCode, KeyName, Principal, PrincipalKind, RaftGroupId, SubjectName, TopicName,
 };
@@ -132,11 +132,11 @@ impl Node {
         let subject = subject_of(resource).filter(|_| resource.kind().takes(action))?;
         let is_allowed =
             |topic: &TopicName| self.may(caller, action, Resource::Topic(topic.as_str()));
-        let owning = subject.owning_topic().filter(is_allowed);
-        if owning.is_some() || action != AccessAction::Describe {
-            return owning;
-        }
         let state = self.state();
+        let governing = state.topic_governing(&subject).filter(is_allowed);
+        if governing.is_some() || action != AccessAction::Describe {
+            return governing;
+        }
         let mut listing = state
             .topics_listing(&subject)
             .map(|topic| topic.name.clone());
@@ -150,16 +150,43 @@ impl Node {
         origin: &Origin,
         command: &MetadataCommand,
     ) -> Result<(), ApiError> {
-        if let MetadataCommand::CreateTopic { config: set, .. }
-        | MetadataCommand::Replicas(ReplicaCommand::CreateTopic { config: set, .. })
-        | MetadataCommand::AlterTopic { set, .. } = command
+        if let MetadataCommand::CreateTopic {
+            name, config: set, ..
+        }
+        | MetadataCommand::Replicas(ReplicaCommand::CreateTopic {
+            name, config: set, ..
+        })
+        | MetadataCommand::AlterTopic { name, set, .. } = command
         {
-            for name in TopicSubjects::default().changed(set, &[])?.names() {
-                let escaped = group_names::escape(name.as_str());
+            let subjects = TopicSubjects::default().changed(set, &[])?;
+            subjects.check(name)?;
+            for listed in subjects.names() {
+                let escaped = group_names::escape(listed.as_str());
                 self.allow(origin, AccessAction::Describe, Resource::Subject(&escaped))?;
+            }
+            if let Some(pattern) = subjects.pattern() {
+                self.allow_subject_pattern(origin, name, pattern)?;
             }
         }
         self.allow_retention_change(origin, command)
+    }
+
+    /// The pattern extends the rules of the topic to more subjects. Only a caller that has all rights to them can pass them on.
+    fn allow_subject_pattern(
+        &self,
+        origin: &Origin,
+        topic: &TopicName,
+        pattern: &SubjectName,
+    ) -> Result<(), ApiError> {
+        let state = self.state();
+        let present = state.topic_named(topic);
+        if present.is_some_and(|topic| topic.subjects.pattern().is_some()) {
+            return Ok(());
+        }
+        for action in [AccessAction::Alter, AccessAction::Publish] {
+            self.allow(origin, action, Resource::Subject(pattern.as_str()))?;
+        }
+        Ok(())
     }
 
     /// Earlier releases have named a connector `job:NAME`, and rules with that name still show it.
@@ -214,24 +241,43 @@ impl Node {
         let MetadataCommand::AlterTopic { name, .. } = command else {
             return Ok(());
         };
-        let caller = origin.caller();
         let before = self.state();
-        let denial = before.access_rules().denial(
-            caller,
-            AccessAction::Delete,
-            Resource::Topic(name.as_str()),
-        );
-        let Some(rule) = denial else {
+        let Some(old) = before.topic_named(name) else {
             return Ok(());
         };
-        let mut after = MetadataState::clone(&before);
-        drop(after.apply(command));
-        let configs = before.topic_named(name).zip(after.topic_named(name));
-        if self.may_everything(caller)
-            || !configs.is_some_and(|(old, new)| deletes_more(&old.config, &new.config))
+        let resource = Resource::Topic(name.as_str());
+        let rules = before.access_rules();
+        if rules
+            .denial(origin.caller(), AccessAction::Delete, resource)
+            .is_none()
         {
             return Ok(());
         }
+        let mut after = MetadataState::clone(&before);
+        drop(after.apply(command));
+        let new = after.topic_named(name).unwrap_or(old);
+        self.allow_new_retention(origin, old, &new.config)
+    }
+
+    /// The same for a topic that is to get the configuration `new`.
+    pub(crate) fn allow_new_retention(
+        &self,
+        origin: &Origin,
+        topic: &Topic,
+        new: &TopicConfig,
+    ) -> Result<(), ApiError> {
+        let (caller, name) = (origin.caller(), &topic.name);
+        if self.may_everything(caller) || !deletes_more(&topic.config, new) {
+            return Ok(());
+        }
+        let state = self.state();
+        let resource = Resource::Topic(name.as_str());
+        let Some(rule) = state
+            .access_rules()
+            .denial(caller, AccessAction::Delete, resource)
+        else {
+            return Ok(());
+        };
         let message = format!(
             "{caller} is not allowed to shorten the retention of topic:{name}, or to compact it: that deletes records, and the \
              rule `{rule}` denies it"
@@ -309,7 +355,9 @@ impl Node {
                 "only an administrator can do that".to_owned()
             }
             None if resource.is_internal() => internal_access::NOT_NAMED.to_owned(),
-            None if let Some(topic) = subject_of(resource).and_then(|name| name.owning_topic()) => {
+            None if let Some(topic) =
+                subject_of(resource).and_then(|name| self.state().topic_governing(&name)) =>
+            {
                 format!("no access rule allows it, or to {action} topic:{topic}")
             }
             None => "no access rule allows it".to_owned(),

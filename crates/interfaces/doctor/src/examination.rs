@@ -1,7 +1,7 @@
 //! The state of a cluster at one time.
 
 use flotilla_client::admin::{
-    ArchiveDescription, ClusterSurvey, NodeReport, QuotaUsage, Surveyor, TransactionSummary,
+    ArchiveDescription, ClusterSurvey, NodeReport, Quota, QuotaUsage, Surveyor, TransactionSummary,
 };
 use flotilla_client::internal::SCHEDULED_TOPIC;
 use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
@@ -9,9 +9,11 @@ use flotilla_client::{Admin, ClientError, ErrorCode, Timestamp};
 use crate::decoding::{self, UndecodedKeys};
 use crate::filters::{self, SchemaChecks};
 use crate::findings::{Finding, Findings, Severity};
+use crate::idle_settings::{self, IdleSettings};
 use crate::share_groups::{self, SecondQueues};
 use crate::unmatched_rules::{self, PossibleCallers};
 use crate::unusable_schemas::{self, UnusableSchema};
+use crate::validating_topics::ValidatingTopics;
 use crate::validation::{self, DeletedSubject};
 use crate::{
     access_rules, conditions, nodes, placement, recoveries, takeover, topics, transactions,
@@ -32,12 +34,15 @@ pub struct Examination {
     second_queues: Result<SecondQueues, ClientError>,
     deleted_subjects: Result<Vec<DeletedSubject>, ClientError>,
     unusable_schemas: Result<Vec<UnusableSchema>, ClientError>,
+    idle_settings: Result<IdleSettings, ClientError>,
     /// `None` if the caller may not describe the cluster.
     archive: Option<Result<ArchiveDescription, ClientError>>,
     /// The kinds of things of which the caller may not describe all.
     partly_hidden: Vec<&'static str>,
     /// Of the caller. `None` if the conditions of the nodes show all quotas.
     quota: Option<Result<QuotaUsage, ClientError>>,
+    /// Empty unless the whole cluster is examined.
+    all_quotas: Result<Vec<Quota>, ClientError>,
     scope: Scope,
 }
 
@@ -74,9 +79,11 @@ impl Examination {
             _ => None,
         };
         let survey = survey?;
+        let (deleted_subjects, unusable_schemas) = Box::pin(check_subjects(admin)).await;
         Ok(Self {
-            deleted_subjects: Box::pin(validation::find(admin)).await,
-            unusable_schemas: Box::pin(unusable_schemas::find(admin)).await,
+            deleted_subjects,
+            unusable_schemas,
+            idle_settings: Box::pin(idle_settings::find(admin, &survey)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -88,6 +95,7 @@ impl Examination {
             partly_hidden,
             archive: Some(archive),
             quota: None,
+            all_quotas: Box::pin(all_quotas(admin)).await,
             scope: Scope::Cluster,
         })
     }
@@ -104,9 +112,11 @@ impl Examination {
             Box::pin(admin.describe_quota_usage(None))
         );
         let survey = survey?;
+        let (deleted_subjects, unusable_schemas) = Box::pin(check_subjects(admin)).await;
         Ok(Self {
-            deleted_subjects: Box::pin(validation::find(admin)).await,
-            unusable_schemas: Box::pin(unusable_schemas::find(admin)).await,
+            deleted_subjects,
+            unusable_schemas,
+            idle_settings: Box::pin(idle_settings::find(admin, &survey)).await,
             second_queues: Box::pin(share_groups::find(admin, &survey)).await,
             undecoded_keys: Box::pin(decoding::find(admin, &survey)).await,
             mismatches: Box::pin(filters::find(admin, &survey)).await,
@@ -118,6 +128,7 @@ impl Examination {
             partly_hidden: Vec::new(),
             archive: None,
             quota: Some(quota),
+            all_quotas: Ok(Vec::new()),
             scope: Scope::Visible,
         })
     }
@@ -139,6 +150,10 @@ impl Examination {
         if let Some(Ok(usage)) = &self.quota {
             crate::quota::examine(&mut findings, usage);
         }
+        crate::quota::examine_idle(
+            &mut findings,
+            self.all_quotas.as_deref().unwrap_or_default(),
+        );
         topics::examine(&mut findings, survey);
         validation::examine(
             &mut findings,
@@ -148,6 +163,9 @@ impl Examination {
             &mut findings,
             self.unusable_schemas.as_deref().unwrap_or_default(),
         );
+        if let Ok(idle) = &self.idle_settings {
+            idle_settings::examine(&mut findings, idle);
+        }
         crate::replication::examine(&mut findings, &survey.replication);
         placement::examine(&mut findings, survey);
         work::examine(&mut findings, survey);
@@ -202,12 +220,14 @@ impl Examination {
             ("connectors", survey.connectors.as_ref().err()),
             ("services", survey.services.as_ref().err()),
             ("recoveries", survey.recoveries.as_ref().err()),
+            ("settings of topics", self.idle_settings.as_ref().err()),
             ("subjects", self.deleted_subjects.as_ref().err()),
             ("validated schemas", self.unusable_schemas.as_ref().err()),
             (
                 "quotas",
                 self.quota.as_ref().and_then(|quota| quota.as_ref().err()),
             ),
+            ("quotas", self.all_quotas.as_ref().err()),
             (
                 "standbys and the archive",
                 self.archive
@@ -245,7 +265,31 @@ impl Examination {
     }
 }
 
+async fn all_quotas(admin: &Admin) -> Result<Vec<Quota>, ClientError> {
+    match admin.list_quotas().await {
+        // The node is of a release without quotas.
+        Err(error) if error.code() == ErrorCode::InvalidArgument => Ok(Vec::new()),
+        listed => listed,
+    }
+}
+
 async fn key_names(admin: &Admin) -> Result<Vec<String>, ClientError> {
     let keys = admin.list_keys().await?;
     Ok(keys.into_iter().map(|key| key.name).collect())
+}
+
+/// A failure to read the subjects is reported once, with the deleted ones.
+async fn check_subjects(
+    admin: &Admin,
+) -> (
+    Result<Vec<DeletedSubject>, ClientError>,
+    Result<Vec<UnusableSchema>, ClientError>,
+) {
+    match ValidatingTopics::read(admin).await {
+        Ok(topics) => (
+            Ok(validation::find(&topics)),
+            unusable_schemas::find(admin, &topics).await,
+        ),
+        Err(error) => (Err(error), Ok(Vec::new())),
+    }
 }

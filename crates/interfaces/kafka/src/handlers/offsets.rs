@@ -28,6 +28,14 @@ const NONE: i64 = -1;
 /// An offset, and the timestamp of its record if it was looked up by time.
 type Found = Result<(i64, i64), KafkaError>;
 
+/// The clients of one request, with its isolation level.
+struct Lookup {
+    /// Finds offsets, which needs the right to describe the topic.
+    caller: Client,
+    /// Reads the timestamp of a record that `caller` has found. As in Kafka, that needs no right to consume.
+    node: Client,
+}
+
 pub(super) async fn list(
     call: &Call,
     client: &Client,
@@ -36,9 +44,21 @@ pub(super) async fn list(
 ) -> Handled {
     let version = call.version;
     let _replica = request.i32()?;
+    if version == 0 {
+        return list_in_version_0(client, request, response).await;
+    }
     let is_committed = version >= 2 && request.i8()? == READ_COMMITTED;
-    let uncommitted = client.with_uncommitted_reads();
-    let client = if is_committed { client } else { &uncommitted };
+    let isolated = |client: &Client| {
+        if is_committed {
+            client.clone()
+        } else {
+            client.with_uncommitted_reads()
+        }
+    };
+    let lookup = &Lookup {
+        caller: isolated(client),
+        node: isolated(call.session.node_client()?),
+    };
     let topics = request.array(|request| {
         let name = request.string()?;
         let partitions = request.array(|request| {
@@ -70,7 +90,7 @@ pub(super) async fn list(
     let topics =
         Vec::from_iter(topics.map(|(name, partitions)| (name, refuse_repeats(partitions))));
     let found = each_partition(&topics, running_max, |name, &(index, timestamp)| {
-        Box::pin(async move { look_up(client, name, index, timestamp?).await })
+        Box::pin(async move { look_up(lookup, name, index, timestamp?).await })
     });
     response.array(found.await, |response, (name, offsets)| {
         response.string(name);
@@ -92,8 +112,67 @@ pub(super) async fn list(
     Ok(())
 }
 
+/// Version 0 asks for the offsets at which segments begin, newest first. The log of a partition counts as one segment.
+async fn list_in_version_0(
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
+    let topics = request.array(|request| {
+        let name = request.string()?;
+        let partitions =
+            request.array(|request| Ok((request.i32()?, (request.i64()?, request.i32()?))))?;
+        Ok((name, partitions))
+    })?;
+    let client = &client.with_uncommitted_reads();
+    let topics = merged_distinct(topics).into_iter();
+    let topics =
+        Vec::from_iter(topics.map(|(name, partitions)| (name, refuse_repeats(partitions))));
+    let found = each_partition(&topics, LARGE_PARTS_MAX, |name, &(index, wanted)| {
+        Box::pin(async move {
+            let (timestamp, count_max) = wanted?;
+            boundaries(client, name, index, timestamp, count_max).await
+        })
+    });
+    response.array(found.await, |response, (name, partitions)| {
+        response.string(name);
+        response.array(partitions, |response, (&(index, _), found)| {
+            response.i32(index);
+            response.i16(found.as_ref().err().unwrap_or(&KafkaError::NONE).0);
+            response.array(found.unwrap_or_default(), |response, offset| {
+                response.i64(offset.get() as i64);
+            });
+        });
+    });
+    Ok(())
+}
+
+/// The offset for a timestamp, and then the start of the log.
+async fn boundaries(
+    client: &Client,
+    name: &str,
+    index: i32,
+    timestamp: i64,
+    count_max: i32,
+) -> Result<Vec<Offset>, KafkaError> {
+    let (topic, partition) = place(name, index)?;
+    let wanted = match timestamp {
+        LATEST => OffsetSpec::Latest,
+        EARLIEST => OffsetSpec::Earliest,
+        0.. => OffsetSpec::Timestamp(Timestamp::from_millis(timestamp)),
+        _ => return Err(KafkaError::UNSUPPORTED_VERSION),
+    };
+    let count_max = usize::try_from(count_max).unwrap_or(0);
+    let mut offsets = Vec::new();
+    for spec in [wanted, OffsetSpec::Earliest].into_iter().take(count_max) {
+        offsets.push(offset_of(client, &topic, partition, spec).await?);
+    }
+    offsets.dedup();
+    Ok(offsets)
+}
+
 /// As in Kafka, a request has one timestamp for a partition. Each one can take a search.
-fn refuse_repeats(partitions: Vec<(i32, i64)>) -> Vec<(i32, Result<i64, KafkaError>)> {
+fn refuse_repeats<T>(partitions: Vec<(i32, T)>) -> Vec<(i32, Result<T, KafkaError>)> {
     let mut indexes = HashSet::new();
     let checked = partitions.into_iter().map(|(index, timestamp)| {
         if indexes.insert(index) {
@@ -112,18 +191,17 @@ pub(super) fn place(name: &str, index: i32) -> Result<(TopicName, PartitionIndex
         .ok_or(KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
-async fn look_up(client: &Client, name: &str, index: i32, timestamp: i64) -> Found {
+async fn look_up(lookup: &Lookup, name: &str, index: i32, timestamp: i64) -> Found {
     let (topic, partition) = place(name, index)?;
     let spec = match timestamp {
         LATEST | MAX_TIMESTAMP => OffsetSpec::Latest,
         EARLIEST | EARLIEST_LOCAL | LATEST_TIERED | EARLIEST_PENDING_UPLOAD => OffsetSpec::Earliest,
-        0.. => return first_since(client, &topic, partition, timestamp).await,
+        0.. => return first_since(lookup, &topic, partition, timestamp).await,
         _ => return Err(KafkaError::UNSUPPORTED_VERSION),
     };
-    let offset = offset_of(client, &topic, partition, spec).await;
-    let offset = offset.map_err(|error| KafkaError::of_read(&error))?;
+    let offset = offset_of(&lookup.caller, &topic, partition, spec).await?;
     match timestamp {
-        MAX_TIMESTAMP => with_max_timestamp(client, &topic, partition, offset).await,
+        MAX_TIMESTAMP => with_max_timestamp(lookup, &topic, partition, offset).await,
         // Only `DescribeArchive` reports the offsets of the archive.
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok((NONE, NONE)),
         _ => Ok((offset.get() as i64, NONE)),
@@ -132,7 +210,7 @@ async fn look_up(client: &Client, name: &str, index: i32, timestamp: i64) -> Fou
 
 /// Bisects the timestamps. The first guess is that of the last record, which is usually right.
 async fn with_max_timestamp(
-    client: &Client,
+    lookup: &Lookup,
     topic: &TopicName,
     partition: PartitionIndex,
     end: Offset,
@@ -140,15 +218,15 @@ async fn with_max_timestamp(
     let Some(last) = end.get().checked_sub(1) else {
         return Ok((NONE, NONE));
     };
-    let guess = record_at(client, topic, partition, Offset::new(last)).await;
+    let guess = record_at(&lookup.node, topic, partition, Offset::new(last)).await;
     let guess = guess.map_or(0, |(_, timestamp)| timestamp.max(0));
-    let mut best = first_since(client, topic, partition, guess).await?;
+    let mut best = first_since(lookup, topic, partition, guess).await?;
     // No record is later than `high`.
     let (mut high, mut is_first) = (i64::MAX, true);
     while best.0 != NONE && (0..high).contains(&best.1) {
         let probe = best.1 + 1 + if is_first { 0 } else { (high - best.1 - 1) / 2 };
         is_first = false;
-        match first_since(client, topic, partition, probe).await? {
+        match first_since(lookup, topic, partition, probe).await? {
             found if found.1 >= probe => best = found,
             _ => high = probe - 1,
         }
@@ -158,15 +236,14 @@ async fn with_max_timestamp(
 
 /// The first record whose timestamp is at least this one.
 async fn first_since(
-    client: &Client,
+    lookup: &Lookup,
     topic: &TopicName,
     partition: PartitionIndex,
     timestamp: i64,
 ) -> Found {
     let spec = OffsetSpec::Timestamp(Timestamp::from_millis(timestamp));
-    let offset = offset_of(client, topic, partition, spec).await;
-    let offset = offset.map_err(|error| KafkaError::of_read(&error))?;
-    record_at(client, topic, partition, offset).await
+    let offset = offset_of(&lookup.caller, topic, partition, spec).await?;
+    record_at(&lookup.node, topic, partition, offset).await
 }
 
 /// The first record from this offset on.
@@ -197,13 +274,15 @@ async fn offset_of(
     topic: &TopicName,
     partition: PartitionIndex,
     spec: OffsetSpec,
-) -> Result<Offset, ClientError> {
+) -> Result<Offset, KafkaError> {
+    let of = |error: ClientError| KafkaError::of_read(&error);
     let listed = client
         .admin()
         .list_offsets(topic, &[partition], spec)
-        .await?;
+        .await
+        .map_err(of)?;
     let offset = listed.into_iter().next().map(|listed| listed.offset);
-    offset.unwrap_or_else(|| Ok(Offset::new(0)))
+    offset.unwrap_or_else(|| Ok(Offset::new(0))).map_err(of)
 }
 
 /// Clients ask where the records of an earlier leader end, to find out whether some of those that they have read were
@@ -219,7 +298,7 @@ pub(super) async fn of_epochs(
     }
     let topics = request.array(|request| {
         let name = request.string()?;
-        let partitions = request.array(read_epoch)?;
+        let partitions = request.array(|request| read_epoch(call, request))?;
         request.end()?;
         Ok((name, partitions))
     })?;
@@ -229,13 +308,17 @@ pub(super) async fn of_epochs(
     let found = each_partition(&topics, SMALL_PARTS_MAX, |name, &(index, epoch)| {
         Box::pin(end_of_epoch(client, name, index, epoch))
     });
-    response.throttle_time();
+    if call.version >= 2 {
+        response.throttle_time();
+    }
     response.array(found.await, |response, (name, ends)| {
         response.string(name);
         response.array(ends, |response, (&(index, epoch), found)| {
             response.i16(found.err().unwrap_or(KafkaError::NONE).0);
             response.i32(index);
-            response.i32(epoch);
+            if call.version >= 1 {
+                response.i32(epoch);
+            }
             response.i64(found.unwrap_or(NONE));
             response.end();
         });
@@ -252,18 +335,20 @@ async fn end_of_epoch(
     index: i32,
     epoch: i32,
 ) -> Result<i64, KafkaError> {
-    let (end, _) = look_up(client, name, index, LATEST).await?;
     let (topic, partition) = place(name, index)?;
+    let end = offset_of(client, &topic, partition, OffsetSpec::Latest).await?;
     let recoveries = client.admin().topic_recoveries(&topic).await;
     let recoveries = recoveries.map_err(|error| KafkaError::of_read(&error))?;
     let survived =
         recovery_of(epoch).and_then(|known| recoveries.surviving_end_since(partition, known));
-    Ok(survived.map_or(end, |survived| survived.get() as i64))
+    Ok(survived.unwrap_or(end).get() as i64)
 }
 
-fn read_epoch(request: &mut Reader) -> Read<(i32, i32)> {
+fn read_epoch(call: &Call, request: &mut Reader) -> Read<(i32, i32)> {
     let index = request.i32()?;
-    let _current_epoch = request.i32()?;
+    if call.version >= 2 {
+        let _current_epoch = request.i32()?;
+    }
     let epoch = request.i32()?;
     request.end()?;
     Ok((index, epoch))

@@ -24,7 +24,7 @@ use flotilla_ingress::{
     Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
 };
 use flotilla_local::{KafkaAddresses, LocalBroker};
-use flotilla_net::RemoteCertificate;
+use flotilla_net::{Conditions, RemoteCertificate};
 use flotilla_types::Timestamp;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -58,6 +58,7 @@ pub(crate) struct Session {
     pub(crate) transaction: KnownTransaction,
     pub(crate) member_ids: Arc<MemberIds>,
     pub(crate) departures: Arc<Departures>,
+    pub(crate) conditions: Conditions,
     pub(crate) produce_order: Mutex<ProduceOrder>,
     pub(crate) throttle: Throttle,
     pub(crate) connected_at: Timestamp,
@@ -159,6 +160,7 @@ impl Session {
             opened_at: Instant::now(),
             is_turned_away: AtomicBool::new(false),
             departures: Arc::default(),
+            conditions: Conditions::default(),
             local,
             topic_names: TopicNames::default(),
             recoveries: KnownRecoveries::default(),
@@ -190,6 +192,12 @@ impl Session {
     /// The client that acts on behalf of the caller.
     pub(crate) async fn client(&self) -> Result<Client, ClientError> {
         Ok(self.caller().await?.client.clone())
+    }
+
+    /// The client with full access. It is only for facts that a request needs after the caller's right to that request was checked.
+    pub(crate) fn node_client(&self) -> Result<&Client, ClientError> {
+        let client = self.callers.node();
+        client.ok_or_else(|| to_client_error(AuthenticationError::Starting))
     }
 
     /// The caller, whose credentials were checked a moment ago.
