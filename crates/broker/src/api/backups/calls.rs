@@ -31,6 +31,7 @@ calls! {
     v1::ReadStoredRequest, Administrator, Local, |_| None;
     v1::LoadMetadataRequest, Administrator, Local, |_| None;
     v1::BeginRestoreRequest, Administrator, Local, |call| Some(begin(call));
+    v1::BeginImportRequest, Administrator, Local, |call| (!call.dry_run).then(|| begin_import(call));
     v1::LoadPartitionRequest, Administrator, Local, |_| None;
     v1::LoadCoordinatorRequest, Administrator, ToCoordinator, |_| None;
     v1::FinishRestoreRequest, Administrator, Local, |_| Some(change("FinishRestore"));
@@ -54,4 +55,8 @@ fn begin(call: &v1::BeginRestoreRequest) -> Change {
         .with("scope", call.scope().as_str_name())
         .with("point", call.point_number)
         .with_list("topics", topics)
+}
+
+fn begin_import(call: &v1::BeginImportRequest) -> Change {
+    change("BeginImport").with_list("topics", call.topics.iter().map(|topic| &topic.name))
 }

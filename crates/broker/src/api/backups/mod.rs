@@ -4,6 +4,7 @@
 mod adoption;
 mod calls;
 mod cut;
+mod import;
 mod last_point;
 mod link;
 mod loading;

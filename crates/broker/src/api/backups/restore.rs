@@ -29,6 +29,8 @@ use crate::core::{errors, standing};
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the last step waits for the first recovery point with the restored topics.
 const POINT_TIMEOUT: Duration = Duration::from_secs(20);
+/// An import has no recovery point. It has point 0 with this id in its place.
+pub(super) const IMPORT_POINT_ID: u64 = u64::from_be_bytes(*b"imported");
 /// More schemas than the records of one call can name.
 const LOADED_SCHEMA_IDS_MAX: usize = 1 << 18;
 const ROOM_ADVICE: &str = "enlarge the disks, restore fewer topics, or give a new cluster the archive as its archive.url. If the \
@@ -36,11 +38,10 @@ const ROOM_ADVICE: &str = "enlarge the disks, restore fewer topics, or give a ne
 
 impl LocalCall for v1::LoadMetadataRequest {
     async fn handle(self, service: &BackupService, _: Origin) -> Result<Self::Response, ApiError> {
-        propose(
-            &service.node,
-            RestoreCommand::Load(read_part(self.restore_id, self.part)?),
-        )
-        .await
+        let part = read_part(self.restore_id, self.part)?;
+        service.node.catch_up().await?;
+        refuse_during_import(&service.node.state())?;
+        propose(&service.node, RestoreCommand::Load(part)).await
     }
 }
 
@@ -180,6 +181,18 @@ pub(crate) fn begin_restore<'a>(
         }
         Ok(response)
     })
+}
+
+/// A new restore cancels an unfinished one, but an import may have copied for days.
+fn refuse_during_import(state: &MetadataState) -> Result<(), ApiError> {
+    let source = state.unfinished_restore().and_then(Restore::source);
+    if source.is_some_and(|source| source.point == 0 && source.point_id == IMPORT_POINT_ID) {
+        return Err(ApiError::new(
+            ErrorCode::VersionConflict,
+            "an import from Kafka is unfinished: finish it, or delete its copy with `flotilla restore --cancel`",
+        ));
+    }
+    Ok(())
 }
 
 /// Below these format levels, a restore would lose something of the backup, or ignore the request.
@@ -346,7 +359,7 @@ pub(super) fn read_part(restore: u64, part: Option<v1::ImagePart>) -> Result<Ima
     })
 }
 
-async fn propose(
+pub(super) async fn propose(
     node: &Node,
     command: RestoreCommand,
 ) -> Result<v1::RestoreStepResponse, ApiError> {

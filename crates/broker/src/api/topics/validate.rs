@@ -29,6 +29,18 @@ impl Call for v1::ValidateTopicChangeRequest {
     }
 }
 
+impl TopicService {
+    /// The command that creates the topic, if the metadata group would accept it now.
+    pub(crate) async fn checked_creation(
+        &self,
+        request: v1::CreateTopicRequest,
+    ) -> Result<MetadataCommand, ApiError> {
+        let (command, _) = self.creation(request).await?;
+        self.rehearse(&command)?;
+        Ok(command)
+    }
+}
+
 impl LocalCall for v1::ValidateTopicChangeRequest {
     async fn handle(
         self,

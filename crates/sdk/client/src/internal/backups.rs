@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use flotilla_protocol::v1::{
-    ArchiveAction, BeginRestoreRequest, BeginRestoreResponse, CancelRestoreRequest,
-    ControlArchiveRequest, Cut, DescribeRestoreRequest, DescribeTakeoverRequest,
-    FinishRestoreRequest, GiveUpRecordsRequest, LoadCoordinatorRequest, LoadMetadataRequest,
-    LoadPartitionRequest, PartitionCut, PromoteStandbyRequest, ReadStoredRequest,
-    ReadStoredResponse, RestoreScope, RestoreStepResponse, RestoredTopic, TakeCutRequest, TopicCut,
+    ArchiveAction, BeginImportRequest, BeginRestoreRequest, BeginRestoreResponse,
+    CancelRestoreRequest, CommitOffsetsRequest, ControlArchiveRequest, Cut, DescribeRestoreRequest,
+    DescribeTakeoverRequest, FinishRestoreRequest, GiveUpRecordsRequest, ImportedTopic,
+    LoadCoordinatorRequest, LoadMetadataRequest, LoadPartitionRequest, OffsetCommit, PartitionCut,
+    PromoteStandbyRequest, ReadStoredRequest, ReadStoredResponse, RestoreScope,
+    RestoreStepResponse, RestoredTopic, StoredBatch, TakeCutRequest, TopicCut,
 };
 use flotilla_protocol::{ApiError, Rpc, WireMessage};
 pub use flotilla_protocol::{SCHEDULED_ID_HEADER, schedule_dead_letter_topic, scheduled_topic};

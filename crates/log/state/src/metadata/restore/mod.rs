@@ -237,6 +237,18 @@ impl MetadataState {
         state
     }
 
+    /// A state with the nodes of this one and nothing else. With added topics, it is the backup that an import restores.
+    #[must_use]
+    pub fn with_only_nodes(&self) -> Self {
+        Self {
+            nodes: self.nodes.clone(),
+            zones: Arc::clone(&self.zones),
+            format_level: self.format_level,
+            founding: self.founding,
+            ..Self::new()
+        }
+    }
+
     pub fn is_restoring_cluster(&self) -> bool {
         let plan = self.unfinished_restore().and_then(Restore::plan);
         plan.is_some_and(|plan| matches!(plan.scope, RestoreScope::Cluster(_)))
