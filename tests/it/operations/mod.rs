@@ -5,6 +5,7 @@ mod backup;
 mod command_line;
 mod growth;
 mod health;
+mod import;
 mod last_points;
 pub(crate) mod memory;
 mod memory_load;

@@ -68,7 +68,7 @@ pub use settings::{
     OutboxForm, OutboxPlacement, PlainName, PublicationMode, RetainedLog, RetainedLogAction,
     Selection, TargetServer, TimeMode, TlsMode, TopicNames, ValueModes,
 };
-pub use syntax::SyntaxError;
+pub use syntax::{SyntaxError, parse_properties};
 pub use topic_patterns::TopicPatterns;
 pub use topics::valid as valid_topic_name;
 pub use verification::VerifySettings;

@@ -17,6 +17,7 @@ use crate::doctor::{self, BundleArgs};
 use crate::error::CommandError;
 use crate::generate::{self, GenerateCommand};
 use crate::groups::{self, GroupCommand};
+use crate::import::{self, ImportCommand};
 use crate::jobs::{self, JobCommand};
 use crate::kbroker::{self, KbrokerCommand};
 use crate::manifests::{self, ApplyArgs, DiffArgs, ExportArgs, ValidateArgs};
@@ -114,6 +115,9 @@ pub enum ClientCommand {
     /// Records keep their offsets.
     #[command(after_help = Exit::HELP)]
     Restore(backup::RestoreArgs),
+    /// Move in from Kafka, with the same offsets
+    #[command(subcommand, after_help = Exit::HELP)]
+    Import(ImportCommand),
     /// Show the state of the continuous backup
     #[command(subcommand, after_help = Exit::HELP)]
     Archive(ArchiveCommand),
@@ -232,6 +236,7 @@ async fn dispatch(
         ClientCommand::SupportBundle(args) => doctor::write_bundle(args, context).boxed(),
         ClientCommand::Backup(args) => backup::save(args, context).boxed(),
         ClientCommand::Restore(args) => backup::restore(args, context).boxed(),
+        ClientCommand::Import(command) => import::run(command, context).boxed(),
         ClientCommand::Archive(command) => archive::run(command, context).boxed(),
         ClientCommand::Standby(command) => standby::run(command, context).boxed(),
         ClientCommand::Acl(command) => access::run_acl(command, context).boxed(),

@@ -23,7 +23,7 @@ pub enum Exit {
     Partial,
     /// The caller is not authenticated or not authorized.
     Denied,
-    /// `diff --exit-code` or `connector verify` found differences.
+    /// `diff --exit-code` or a `verify` command found differences.
     Different,
     /// A signal ended the command before it was completed.
     Interrupted,
@@ -41,7 +41,7 @@ Exit codes:
   5    already exists, or conflicts with a newer change
   6    partly completed
   7    not authenticated or not authorized
-  9    `diff --exit-code` or `connector verify` found differences
+  9    `diff --exit-code` or a `verify` command found differences
   130  interrupted";
 
     pub const ALL: [Self; 10] = [

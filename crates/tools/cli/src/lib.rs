@@ -29,6 +29,7 @@ mod global;
 mod groups;
 mod guidance;
 mod hint;
+mod import;
 mod interrupt;
 mod io;
 mod jobs;

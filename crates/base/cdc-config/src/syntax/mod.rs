@@ -43,6 +43,13 @@ pub(crate) fn parse(text: &str) -> Result<Value, SyntaxError> {
     })
 }
 
+/// Parses any `.properties` file, such as that of a client of Kafka.
+pub fn parse_properties(text: &str) -> Result<crate::Properties, SyntaxError> {
+    let properties = java::parse(&format!("{text}\n"))?.into_iter();
+    let texts = properties.filter_map(|(name, value)| Some((name, value.as_str()?.to_owned())));
+    Ok(texts.collect())
+}
+
 /// Whether a key is one of those that people use for comments in JSON, such as `//` or `_comment`.
 pub(crate) fn is_note(key: &str) -> bool {
     key.starts_with(['/', '#', '_', '$']) || key.starts_with("x-")

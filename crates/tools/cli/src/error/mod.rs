@@ -1,5 +1,6 @@
 //! Errors of commands, with their codes and hints.
 
+mod import;
 mod input;
 mod registry;
 
@@ -8,6 +9,7 @@ use std::path::Path;
 
 use flotilla_archive::ArchiveError;
 use flotilla_client::{ClientError, QuotaKind};
+use flotilla_import::ImportError;
 use flotilla_types::{ErrorChain, ErrorCode};
 
 use crate::Exit;
@@ -37,6 +39,8 @@ pub(crate) enum CommandError {
         #[source]
         source: RegistryError,
     },
+    #[error(transparent)]
+    Import(Box<ImportError>),
     #[error("there is no context {name}")]
     UnknownContext { name: String },
     /// Invalid arguments that clap does not detect.
@@ -161,6 +165,7 @@ impl CommandError {
             },
             Self::WrongPort(_) => Exit::Unavailable,
             Self::Registry { source, .. } => source.exit(),
+            Self::Import(error) => import::exit(error),
             Self::UnknownContext { .. } => Exit::NotFound,
             Self::Usage { .. } | Self::File { .. } => Exit::Usage,
             Self::Exists { .. } | Self::Occupied { .. } => Exit::Conflict,
@@ -188,6 +193,7 @@ impl CommandError {
             Self::Cluster { source, .. } => source.code().as_str(),
             Self::WrongPort(_) => "WRONG_PORT",
             Self::Registry { .. } => "REGISTRY_UNREADABLE",
+            Self::Import(_) => "IMPORT_STOPPED",
             Self::UnknownContext { .. } => "UNKNOWN_CONTEXT",
             Self::Usage { .. } => "USAGE",
             Self::Input { .. } => "INPUT_MALFORMED",
@@ -234,6 +240,7 @@ impl CommandError {
             | Self::Save { .. }
             | Self::Write(_)
             | Self::Check { .. }
+            | Self::Import(_)
             | Self::Interrupted => None,
         }
     }
@@ -250,7 +257,11 @@ impl CommandError {
             | Self::Occupied { .. }
             | Self::Input { .. }
             | Self::Read { .. } => true,
-            Self::Save { .. } | Self::Write(_) | Self::Check { .. } | Self::Interrupted => false,
+            Self::Save { .. }
+            | Self::Write(_)
+            | Self::Check { .. }
+            | Self::Import(_)
+            | Self::Interrupted => false,
         }
     }
 
@@ -258,6 +269,7 @@ impl CommandError {
         match self {
             Self::Cluster { source, .. } => source.is_retryable(),
             Self::Registry { source, .. } => source.is_transient(),
+            Self::Import(error) => error.is_transient(),
             Self::WrongPort(_)
             | Self::UnknownContext { .. }
             | Self::Usage { .. }

@@ -23,7 +23,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Topics and records", &["topic", "produce", "consume", "group", "schema", "subject", "transaction"]),
     ("Topics files", &["apply", "diff", "export", "validate"]),
     ("Applications", &["subscription", "scheduled", "connector", "service", "trace", "job"]),
-    ("Operations", &["doctor", "cluster", "support-bundle", "generate", "bench"]),
+    ("Operations", &["doctor", "cluster", "support-bundle", "generate", "bench", "import"]),
     ("Backup and recovery", &["backup", "restore", "archive", "standby", "recover"]),
     ("Access", &["key", "acl", "auth", "quota", "cert"]),
     ("This program", &["context", "completions", "kbroker"]),

@@ -31,3 +31,18 @@ pub struct ImportArgs {
     #[arg(long, value_name = "FILE", requires = "source_certificate_file")]
     pub(super) source_key_file: Option<PathBuf>,
 }
+
+impl ImportArgs {
+    pub(crate) const fn without_credentials(url: String, skip_unsupported: bool) -> Self {
+        Self {
+            url,
+            dry_run: false,
+            skip_unsupported,
+            source_login_file: None,
+            source_token_file: None,
+            source_ca_file: None,
+            source_certificate_file: None,
+            source_key_file: None,
+        }
+    }
+}
