@@ -395,6 +395,11 @@ test-kafka: $(NODE_TARGET) ## Write and read with Kafka's clients for Java, Go, 
 	@python3 -B -m unittest --quiet tests.kafka.history_test
 	@python3 -B -m tests.kafka $(NODE_DIRECTORY)/flotilla $(if $(CLIENTS),--clients $(CLIENTS))
 
+.PHONY: test-kafka-import
+test-kafka-import: $(NODE_TARGET) chaos-librdkafka ## Import from a real Kafka with TLS, kills, bad sources and planted differences, and go back (needs Java and Maven)
+	@.ci/languages
+	@FLOTILLA_BIN=$(abspath $(NODE_DIRECTORY)/flotilla) $(CACHE)/chaos-kafka/bin/python -B -m unittest tests.kafka_import.import_test
+
 .PHONY: test-kafka-reference
 test-kafka-reference: ## The same with librdkafka and Java's client only
 	@$(MAKE) test-kafka CLIENTS=java,python

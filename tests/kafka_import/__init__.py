@@ -1,0 +1,1 @@
+"""Tests of `flotilla import kafka` with a real Kafka."""
