@@ -57,6 +57,22 @@ class KafkaTest(RoundTripTest):
         with self.distant(round_trip_ms=30):
             self.assert_trips("the first request after a TLS handshake", 2, request, prepare=connect)
 
+    def test_request_in_parts_from_a_client_with_nagles_algorithm(self):
+        connection = self.enterContext(kafka.connect(self.deployment.team, self.deployment.nodes[0]))
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 0)
+        request = kafka.sized(struct.pack(">hhi", Api.FIND_COORDINATOR, 0, 1) + kafka.string("tests") + kafka.string("shop.parts"))
+
+        def send_in_parts():
+            connection.sendall(request[:4])
+            connection.sendall(request[4:])
+            self.assertTrue(connection.recv(1_000))
+
+        with self.distant(round_trip_ms=30):
+            # Linux acknowledges the first segments of a connection at once.
+            for _ in range(20):
+                send_in_parts()
+            self.assert_trips("a request in two parts", 2, send_in_parts)
+
     def test_transaction(self):
         producer = Producer(self.settings(linger_ms=0, transactional_id="shop.checkout"))
         producer.init_transactions(60)

@@ -247,6 +247,12 @@ impl Connection {
         self.stream.protocol() == Some(HTTP_2)
     }
 
+    /// Acknowledges the received bytes without waiting for a response. Call it when a request is incomplete: a client with Nagle's
+    /// algorithm holds back the rest until then, which would take 40 ms.
+    pub fn acknowledge_now(&self) {
+        self.stream.acknowledge_now();
+    }
+
     /// Whether bytes go to the socket as they are.
     pub const fn is_plain(&self) -> bool {
         self.stream.plain().is_some()

@@ -111,6 +111,14 @@ impl ServerStream {
         }
     }
 
+    pub(crate) fn acknowledge_now(&self) {
+        match &self.state {
+            State::Plain(stream) => acknowledge_now(stream),
+            State::Encrypted(stream) => acknowledge_now(stream.get_ref().0),
+            State::Negotiation(_) | State::Broken => {}
+        }
+    }
+
     /// Completes the handshake, if TLS is used.
     pub(crate) async fn handshake(&mut self) -> io::Result<()> {
         poll_fn(|context| self.poll_ready(context)).await
@@ -134,6 +142,7 @@ impl ServerStream {
         let failed = negotiation.settings.failed.clone();
         match ended {
             Ok(stream) => {
+                // In TLS 1.3 without session tickets, the handshake ends with a message of the client.
                 acknowledge_now(stream.get_ref().0);
                 self.state = State::Encrypted(Box::new(stream));
                 Poll::Ready(Ok(()))
@@ -237,8 +246,8 @@ impl PlaintextClient {
     }
 }
 
-/// In TLS 1.3, the client has the last word of the handshake, and without session tickets no response carries its acknowledgement.
-/// Linux would delay that by 40 ms, for which a client with Nagle's algorithm holds back its first request.
+/// Linux delays an acknowledgement by 40 ms, unless a response carries it. For so long, a client with Nagle's algorithm holds back its
+/// next small write.
 #[cfg(target_os = "linux")]
 fn acknowledge_now(stream: &TcpStream) {
     // If the client has already disconnected, the first read fails.

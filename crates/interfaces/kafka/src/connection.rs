@@ -99,7 +99,7 @@ async fn stays_unauthenticated(session: &Session) {
 }
 
 async fn read(
-    input: impl AsyncRead + Unpin,
+    input: &Socket<impl Stream>,
     session: &Arc<Session>,
     mut appender: Box<dyn Appender>,
     queue: &mut ResponseQueue<'_, Queued>,
@@ -108,6 +108,7 @@ async fn read(
     let mut frames = Frames::new(input, session.config.unfinished_timeout);
     let memory = Arc::new(Semaphore::new(KAFKA_REQUEST_BYTES_MAX));
     frames.is_unauthenticated = true;
+    frames.on_incomplete = |socket| socket.acknowledge_now();
     // Extending a timer is cheaper than a new one for each request.
     let mut idle = pin!(sleep(session.config.idle_limit));
     let stopped = pin!(stop.cancelled());

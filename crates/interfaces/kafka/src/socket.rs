@@ -19,11 +19,18 @@ pub trait Stream: AsyncRead + AsyncWrite + Unpin {
     fn plain(&mut self) -> Option<&mut Connection> {
         None
     }
+
+    /// See [`Connection::acknowledge_now`].
+    fn acknowledge_now(&self) {}
 }
 
 impl Stream for Connection {
     fn plain(&mut self) -> Option<&mut Connection> {
         self.is_plain().then_some(self)
+    }
+
+    fn acknowledge_now(&self) {
+        Self::acknowledge_now(self);
     }
 }
 
@@ -34,6 +41,10 @@ pub(crate) struct Socket<S>(Mutex<S>);
 impl<S: Stream> Socket<S> {
     pub(crate) const fn new(stream: S) -> Self {
         Self(Mutex::new(stream))
+    }
+
+    pub(crate) fn acknowledge_now(&self) {
+        self.0.lock().acknowledge_now();
     }
 
     /// After an error, the client may have a part of the response, so the connection must be closed.

@@ -41,6 +41,8 @@ pub(crate) struct Frames<S> {
     received: BytesMut,
     /// While it is set, only small requests are read.
     pub(crate) is_unauthenticated: bool,
+    /// Called before the rest of a request is read.
+    pub(crate) on_incomplete: fn(&S),
     /// Timeout for the rest of a request.
     unfinished_timeout: Duration,
 }
@@ -51,6 +53,7 @@ impl<S: AsyncRead + Unpin> Frames<S> {
             stream,
             received: BytesMut::new(),
             is_unauthenticated: false,
+            on_incomplete: |_| {},
             unfinished_timeout,
         }
     }
@@ -76,6 +79,9 @@ impl<S: AsyncRead + Unpin> Frames<S> {
             return Err(FrameError::TooLargeUnauthenticated(length));
         }
         self.received.advance(PREFIX_BYTES);
+        if self.received.len() < length {
+            (self.on_incomplete)(&self.stream);
+        }
         if length >= LARGE_BYTES {
             let (stream, received) = (&mut self.stream, &mut self.received);
             return Ok(
