@@ -14,6 +14,8 @@ use crate::error::StorageError;
 
 /// Number of spare files that are kept while the journal is idle.
 const SPARES_KEPT: usize = 2;
+/// How much space of unneeded files is freed at a time, unless the disk is short of it.
+const FREED_BYTES_PER_CALL: u64 = 8 << 20;
 
 impl Journal {
     /// The journal files, oldest first.
@@ -100,11 +102,20 @@ impl Journal {
         Ok(spares.give_back(unneeded, SPARES_KEPT)?)
     }
 
+    /// Frees a part of the space of the files that [`Self::shrink_spares`] has deleted.
+    pub(crate) fn free_deleted_spares(&self) -> Result<(), StorageError> {
+        Ok(self.shared.spares.free_gradually(FREED_BYTES_PER_CALL)?)
+    }
+
     /// Deletes as many spare files as necessary to free this many bytes, except the last one, which votes may need.
     pub(crate) fn free_spares(&self, bytes: u64) -> Result<usize, StorageError> {
         let count = bytes.div_ceil(self.shared.config.file_bytes);
         let count = usize::try_from(count).unwrap_or(usize::MAX);
-        Ok(self.shared.spares.give_back(count, 1)?)
+        if count == 0 {
+            return Ok(0);
+        }
+        let deleted = self.shared.spares.give_back(count, 1)?;
+        Ok(deleted.max(self.shared.spares.free_now()))
     }
 
     pub(crate) fn spare_files(&self) -> usize {

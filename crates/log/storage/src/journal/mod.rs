@@ -25,6 +25,7 @@ mod block;
 mod cache;
 mod chain;
 mod check;
+mod dwindling;
 mod file;
 mod files;
 mod format;

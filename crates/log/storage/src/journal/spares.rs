@@ -17,6 +17,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::JournalConfig;
+use super::dwindling::DwindlingFiles;
 use crate::disk::Disk;
 use crate::error::FileError;
 
@@ -32,6 +33,7 @@ pub(crate) struct Spares {
     file_bytes: u64,
     kept_max: usize,
     state: Mutex<State>,
+    dwindling: Mutex<DwindlingFiles>,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +68,7 @@ impl Spares {
             file_bytes: config.file_bytes,
             kept_max: config.spare_files_max,
             state: Mutex::default(),
+            dwindling: Mutex::default(),
         };
         for name in names {
             let path = spares.directory.join(name);
@@ -112,7 +115,8 @@ impl Spares {
         std::mem::replace(&mut state.fewest_ready, ready).min(ready)
     }
 
-    /// Deletes up to `count` files, but keeps at least `kept`. Returns the number of deleted files.
+    /// Deletes up to `count` files, but keeps at least `kept`. Returns the number of deleted files. Their space returns with
+    /// [`Self::free_gradually`] or [`Self::free_now`].
     pub(crate) fn give_back(&self, count: usize, kept: usize) -> Result<usize, FileError> {
         let mut state = self.state.lock();
         let count = count.min(state.ready.len().saturating_sub(kept));
@@ -121,9 +125,25 @@ impl Spares {
         drop(state);
         // This needs no sync: if a crash restores the files, the next start uses them.
         for spare in &given {
+            // A file that cannot be kept open frees its space at once.
+            let opened = self.disk.open(&spare.path);
             self.remove(&spare.path)?;
+            if let Some(file) = opened.ok().and_then(|file| file.share()) {
+                self.dwindling.lock().add(file);
+            }
         }
         Ok(count)
+    }
+
+    /// Frees this much of the files that were given back.
+    pub(crate) fn free_gradually(&self, bytes: u64) -> Result<(), FileError> {
+        let freed = self.dwindling.lock().free(bytes);
+        freed.map_err(|error| FileError::new("shorten a deleted file of", &self.directory, error))
+    }
+
+    /// Frees all files that were given back, and returns their number.
+    pub(crate) fn free_now(&self) -> usize {
+        self.dwindling.lock().free_all()
     }
 
     /// Creates a spare file if there is none.
@@ -142,6 +162,7 @@ impl Spares {
         for spare in used {
             self.remove(&spare.path)?;
         }
+        self.free_now();
         self.sync()
     }
 

@@ -77,7 +77,7 @@ impl Housekeeping {
             self.next_look_at_spares = now + SPARES_INTERVAL;
             given = engine.journal.shrink_spares();
         }
-        match given {
+        match engine.journal.free_deleted_spares().and(given) {
             Ok(0) => {}
             Ok(_) => engine.space.look(),
             Err(error) => {
