@@ -235,7 +235,7 @@ mod tests {
 
     #[tokio::test]
     async fn dropped_receiver_drops_its_messages_and_fails_waiting_senders() {
-        struct Looped(#[expect(dead_code)] Sender<Looped>);
+        struct Looped(#[expect(dead_code, reason = "only dropped")] Sender<Looped>);
         let (sender, receiver) = SmallMpsc::channel(1);
         assert!(sender.send(Looped(sender.clone())).await.is_ok());
         let weak = sender.downgrade();

@@ -269,18 +269,18 @@ mod tests {
 
     #[test]
     fn receiver_has_at_most_one_waker_and_leaves_none() {
-        let (sender, receiver) = SmallWatch::channel(0_u32);
+        let (sender, mut receiver) = SmallWatch::channel(0_u32);
         let waker_count = || sender.0.waiters.lock().wakers.len();
-        let mut copy = receiver.clone();
         for _ in 0..3 {
             let waker = futures::task::waker(Arc::new(Unheard));
             assert!(
-                copy.poll_changed(&mut Context::from_waker(&waker))
+                receiver
+                    .poll_changed(&mut Context::from_waker(&waker))
                     .is_pending()
             );
             assert_eq!(waker_count(), 1);
         }
-        drop(copy);
+        drop(receiver);
         assert_eq!(waker_count(), 0);
     }
 
