@@ -22,8 +22,9 @@ HEADLINES = (
     ("keyed-10k", "cpu", "CPU per record, µs"),
     ("keyed-10k", "written", "bytes written to the disk per byte"),
 )
-HEADLINE_CONDITIONS = """Ten Java producers write records of 1 KiB with keys. Three nodes are 2 ms apart, with TLS and authentication, and share one machine with
-the clients. Each system is measured after minutes of the same load. Flotilla syncs before it acknowledges, and Kafka does not."""
+HEADLINE_CONDITIONS = """Ten Java producers write records of 1 KiB with keys. Three nodes are 2 ms apart, with TLS and authentication, and share one small machine
+with the clients, so latencies include waiting for its cores. Each system is measured after minutes of the same load. Flotilla syncs before it
+acknowledges, and Kafka does not."""
 
 
 def publish(files: list[Path], *, replaces_all: bool) -> None:
