@@ -6,7 +6,7 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flotilla_client::NodeId;
 
@@ -15,6 +15,7 @@ use super::launcher::{Founder, NodeOrigin, NodeProcess, Ports, ProcessError, flo
 use crate::condition::until;
 
 const LOG_TIMEOUT: Duration = Duration::from_secs(30);
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Tests count the partitions and requests of a cluster, and the monitor and the audit log would add their own. The first
 /// release does not have these settings.
@@ -116,8 +117,8 @@ impl Node {
         self.ports.text.to_string()
     }
 
-    /// Where the node serves Kafka's clients, if the setting `listen.kafka` is given. Its value does not matter, because
-    /// each node has its own port.
+    /// Where the node serves Kafka's clients, if either `listen.kafka` or `listen.kafka_external` is given. Its value does not
+    /// matter, because each node has its own port.
     pub fn kafka_address(&self) -> String {
         self.ports.kafka.to_string()
     }
@@ -176,8 +177,16 @@ impl Node {
     }
 
     /// Sends SIGSTOP: the process hangs, and its connections stay open.
+    ///
+    /// Returns when no thread runs any more. One thread must first get a processor to handle the signal, and until then the
+    /// others can still acknowledge a write.
     pub fn pause(&mut self) {
         or_panic(self.process.pause());
+        let deadline = Instant::now() + PAUSE_TIMEOUT;
+        while !self.process.is_stopped() && !self.process.waits_for_disk() {
+            assert!(Instant::now() < deadline, "node {} does not pause", self.id);
+            std::thread::yield_now();
+        }
     }
 
     /// Sends SIGCONT.
@@ -240,7 +249,7 @@ impl Node {
         }
         for (key, value) in settings {
             let value = match *key {
-                "listen.kafka" => kafka.to_string(),
+                "listen.kafka" | "listen.kafka_external" => kafka.to_string(),
                 "listen.registry" => registry.to_string(),
                 _ => value.clone(),
             };
