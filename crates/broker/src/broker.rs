@@ -1,6 +1,7 @@
 //! The handle to a node's broker: start, services, state and shutdown.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -157,6 +158,15 @@ impl Broker {
     /// The time until a token expires. `None` if it does not, or if it is not valid.
     pub async fn time_left(&self, token: &str) -> Option<Duration> {
         self.node.authenticator.as_ref()?.time_left(token).await
+    }
+
+    /// Whether an ACL names this address.
+    pub fn has_rules_for(&self, address: IpAddr) -> bool {
+        self.node
+            .state()
+            .access_rules()
+            .acls()
+            .name_address(address)
     }
 
     /// Whether the caller may use the reserves of connections and memory.

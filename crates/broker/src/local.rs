@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_local::{
-    Appending, KafkaAddresses, LeaderPins, LocalBroker, PartitionReader, ReadTarget,
+    AclDecision, AclTarget, Appending, KafkaAddresses, LeaderPins, LocalBroker, PartitionReader,
+    ReadTarget,
 };
 use flotilla_protocol::ApiError;
+use flotilla_types::kafka_acl::AclOperation;
 use flotilla_types::{GroupId, NodeId, Principal, RaftGroupId, Timestamp};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
@@ -14,6 +16,7 @@ use tokio::time::Instant;
 use crate::api::Api;
 use crate::api::records::{FetchService, LocalAppender};
 use crate::core::coordinators::coordinator_of;
+use crate::core::kafka_acls;
 use crate::core::majority;
 
 const CREATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,6 +32,19 @@ impl LocalBroker for LocalInterface {
 
     fn now(&self) -> Timestamp {
         self.api.node.now()
+    }
+
+    fn uses_acls(&self) -> bool {
+        kafka_acls::are_used(&self.api.node)
+    }
+
+    fn check_acls(
+        &self,
+        caller: &Principal,
+        operation: AclOperation,
+        target: AclTarget<'_>,
+    ) -> AclDecision {
+        kafka_acls::decide(&self.api.node, caller, operation, target)
     }
 
     fn leader_pins(&self) -> LeaderPins {

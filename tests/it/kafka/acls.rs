@@ -45,7 +45,7 @@ async fn add(connection: &mut Connection, user: &str, permission: i8) {
 }
 
 /// Deletes the ACLs of a user, and returns their principals.
-async fn delete(connection: &mut Connection, user: &str) -> Vec<String> {
+pub(super) async fn delete(connection: &mut Connection, user: &str) -> Vec<String> {
     let filter = wire::delete_acls_request::DeleteAclsFilter::default()
         .with_resource_type_filter(ANY)
         .with_resource_name_filter(None)
@@ -60,12 +60,12 @@ async fn delete(connection: &mut Connection, user: &str) -> Vec<String> {
     acls.iter().map(|acl| acl.principal.to_string()).collect()
 }
 
-async fn create_orders(operator: &Client) {
+pub(super) async fn create_orders(operator: &Client) {
     let orders = NewTopic::new(name("orders"));
     operator.admin().create_topic(orders).await.unwrap();
 }
 
-async fn client_with_certificate(cluster: &Cluster, holder: &str) -> Client {
+pub(super) async fn client_with_certificate(cluster: &Cluster, holder: &str) -> Client {
     let config = ClientConfig {
         tls: Some(cluster.certificates().client(Some(holder))),
         ..ClientConfig::new(cluster.bootstrap())
@@ -73,7 +73,7 @@ async fn client_with_certificate(cluster: &Cluster, holder: &str) -> Client {
     Client::connect(config).await.unwrap()
 }
 
-async fn connection_with_certificate(cluster: &Cluster, holder: &str) -> Connection {
+pub(super) async fn connection_with_certificate(cluster: &Cluster, holder: &str) -> Connection {
     let tls = cluster.certificates().client(Some(holder));
     Connection::open_with(&cluster.nodes()[0].kafka_address(), Some(&tls)).await
 }

@@ -13,6 +13,7 @@ mod produce;
 pub(crate) mod protocol;
 mod requests;
 pub(crate) mod security;
+mod stored_acls;
 pub(crate) mod tools;
 mod transactional_producer;
 mod transactional_reads;

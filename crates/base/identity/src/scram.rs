@@ -14,6 +14,7 @@ use std::ops::RangeInclusive;
 use aws_lc_rs::{constant_time, digest, hmac, pbkdf2, rand};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use flotilla_compute::Share;
 use zeroize::Zeroizing;
 
 use crate::{ApiKey, ApiKeyId};
@@ -136,13 +137,13 @@ impl ScramMechanism {
     }
 
     /// `StoredKey`, followed by `ServerKey`.
-    fn derive(self, password: &[u8], salt: &[u8]) -> Vec<u8> {
+    fn derive(self, password: &[u8], salt: &[u8], iterations: NonZeroU32) -> Vec<u8> {
         let algorithm = match self {
             Self::Sha256 => pbkdf2::PBKDF2_HMAC_SHA256,
             Self::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
         };
         let mut salted = Zeroizing::new(vec![0; self.hash_bytes()]);
-        pbkdf2::derive(algorithm, ITERATIONS, salt, password, &mut salted);
+        pbkdf2::derive(algorithm, iterations, salt, password, &mut salted);
         self.digests(&salted)
     }
 
@@ -160,7 +161,7 @@ impl ScramKey {
     pub fn of(key: &ApiKey) -> Self {
         let id = key.id();
         let derive = |mechanism: ScramMechanism| {
-            mechanism.derive(key.reveal().as_bytes(), id.as_str().as_bytes())
+            mechanism.derive(key.reveal().as_bytes(), id.as_str().as_bytes(), ITERATIONS)
         };
         let digests = ScramMechanism::ALL.map(derive).concat();
         Self::from_parts(&id, &digests).expect("invariant: digests have fixed lengths")
@@ -196,6 +197,25 @@ impl ScramKey {
 
     pub fn verifiers(&self) -> &[ScramVerifier] {
         &self.verifiers
+    }
+
+    /// The part of the key that this password proves, for a client that sends it with PLAIN.
+    ///
+    /// # Errors
+    ///
+    /// The password is wrong.
+    pub async fn check_password(self, password: &str) -> Result<Self, ScramError> {
+        let password = Zeroizing::new(password.as_bytes().to_vec());
+        let find = move || {
+            self.verifiers
+                .into_iter()
+                .find(|verifier| verifier.accepts(&password))
+        };
+        match flotilla_compute::run(&Share::for_purpose("passwords"), find).await {
+            Ok(Some(verifier)) => Ok(Self::of_user(vec![verifier])),
+            // A panic is in the log.
+            Ok(None) | Err(_) => Err(ScramError::WrongPassword),
+        }
     }
 
     /// Whether this key still has all that a client has proved.
@@ -260,6 +280,13 @@ impl ScramVerifier {
     pub const fn iterations(&self) -> u32 {
         self.iterations
     }
+
+    fn accepts(&self, password: &[u8]) -> bool {
+        NonZeroU32::new(self.iterations).is_some_and(|iterations| {
+            let digests = self.mechanism.derive(password, &self.salt, iterations);
+            constant_time::verify_slices_are_equal(&digests, &self.digests).is_ok()
+        })
+    }
 }
 
 impl fmt::Debug for ScramVerifier {
@@ -290,7 +317,7 @@ impl ScramRequest {
         (matches!(binding, "n" | "y") && is_itself && !nonce.is_empty()).then(|| Self {
             header: format!("{binding},{acts_as},"),
             bare: bare.to_owned(),
-            user: user.to_owned(),
+            user: user.replace("=2C", ",").replace("=3D", "="),
             nonce: nonce.to_owned(),
         })
     }
@@ -407,7 +434,9 @@ mod tests {
             verifier: ScramVerifier {
                 mechanism,
                 iterations: 4_096,
-                digests: mechanism.derive(password.as_bytes(), &salt).into(),
+                digests: mechanism
+                    .derive(password.as_bytes(), &salt, ITERATIONS)
+                    .into(),
                 salt: salt.into(),
             },
             nonce: NONCE.to_owned(),

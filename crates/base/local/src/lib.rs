@@ -5,15 +5,18 @@
 //!
 //! [`LocalQueues`] goes the other way: the broker passes the calls of workers to the queues that this node delivers.
 
+mod acls;
 mod append;
 mod leader_pins;
 mod queues;
 mod read;
 
 use flotilla_protocol::ApiError;
+use flotilla_types::kafka_acl::AclOperation;
 use flotilla_types::{GroupId, NodeId, Principal, RaftGroupId, Timestamp};
 use futures::future::BoxFuture;
 
+pub use acls::{AclDecision, AclTarget};
 pub use append::{
     Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, Appending,
     PendingAppend,
@@ -59,6 +62,20 @@ pub trait LocalBroker: Send + Sync + 'static {
     /// The size of this node's replica of a partition, in bytes. `None` if it has none that can be used.
     fn replica_bytes(&self, _group: RaftGroupId) -> Option<u64> {
         None
+    }
+
+    /// Whether ACLs are stored as they were written, or new ones will be.
+    fn uses_acls(&self) -> bool {
+        false
+    }
+
+    fn check_acls(
+        &self,
+        _caller: &Principal,
+        _operation: AclOperation,
+        _target: AclTarget<'_>,
+    ) -> AclDecision {
+        AclDecision::LeftToRules
     }
 
     /// The default is for a broker that transfers no leadership.

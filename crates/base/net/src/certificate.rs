@@ -1,6 +1,7 @@
 //! The names in certificates.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use flotilla_types::kafka_user::SUBJECT_CLAIM;
@@ -33,13 +34,14 @@ pub struct CertificateNames {
 pub struct NodeDomain(String);
 
 /// The verified certificate of the other end of a connection. It is available after the handshake. Each request gets a
-/// clone, which is cheap, so it also carries the [`Admission`] of the connection.
+/// clone, which is cheap, so it also carries the address and the [`Admission`] of the connection.
 #[derive(Clone, Debug, Default)]
-pub struct RemoteCertificate(
-    Arc<OnceLock<CertificateNames>>,
-    Option<ConnectionHandle>,
-    Admission,
-);
+pub struct RemoteCertificate {
+    names: Arc<OnceLock<CertificateNames>>,
+    connection: Option<ConnectionHandle>,
+    admission: Admission,
+    address: Option<IpAddr>,
+}
 
 impl CertificateNames {
     /// `None` if the certificate cannot be parsed.
@@ -132,16 +134,36 @@ impl NodeDomain {
 
 impl RemoteCertificate {
     pub(crate) fn of_connection(connection: Option<ConnectionHandle>) -> Self {
-        Self(Arc::default(), connection, Admission::default())
+        let address = connection
+            .as_ref()
+            .map(|connection| connection.address().ip());
+        Self {
+            connection,
+            address,
+            ..Self::default()
+        }
+    }
+
+    /// The same client, as if it had presented no certificate.
+    #[must_use]
+    pub fn only_address(&self) -> Self {
+        Self {
+            address: self.address,
+            ..Self::default()
+        }
+    }
+
+    pub const fn address(&self) -> Option<IpAddr> {
+        self.address
     }
 
     pub const fn admission(&self) -> &Admission {
-        &self.2
+        &self.admission
     }
 
     /// The connection on which the certificate is presented, or would be.
     pub const fn connection(&self) -> Option<&ConnectionHandle> {
-        self.1.as_ref()
+        self.connection.as_ref()
     }
 
     /// Stores the certificate that the handshake has verified.
@@ -157,13 +179,13 @@ impl RemoteCertificate {
             )
         })?;
         // A connection has only one handshake.
-        let _ = self.0.set(names);
+        let _ = self.names.set(names);
         Ok(())
     }
 
     /// The names in the certificate. `None` before the handshake, or if the other end has sent no certificate.
     pub fn names(&self) -> Option<&CertificateNames> {
-        self.0.get()
+        self.names.get()
     }
 
     /// The certificate as credentials, if the other end has sent one.

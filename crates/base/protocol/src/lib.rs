@@ -11,7 +11,6 @@ mod bulk;
 mod caller;
 mod codec;
 mod connector_question;
-pub mod group_names;
 mod headers;
 mod hello;
 mod history;
@@ -42,6 +41,7 @@ pub use api_error::{
 pub use connector_question::{
     ConnectorQuestion, OffsetQuestion, OffsetReply, VerificationQuestion,
 };
+pub use flotilla_types::group_names;
 pub use headers::cluster_origin::ClusterOrigin;
 pub use headers::grpc_timeout::{read_timeout, write_timeout};
 pub use headers::trace_parent::TraceParent;

@@ -39,16 +39,21 @@ pub fn of(principal: &Principal) -> Option<&str> {
 
 /// The principal of a rule for this user. Characters that a rule cannot contain are percent-encoded.
 pub fn to_rule_principal(kind: PrincipalKind, user: &str) -> String {
-    let mut principal = format!("{}:{MARKER}", kind.as_str());
-    for character in user.chars() {
+    format!("{}:{MARKER}{}", kind.as_str(), percent_encode(user))
+}
+
+/// Encodes white space, control characters, `%` and `*`, so that the text can be part of a word of a rule.
+pub fn percent_encode(text: &str) -> String {
+    let mut encoded = String::new();
+    for character in text.chars() {
         if character.is_whitespace() || character.is_control() || "%*".contains(character) {
             let bytes = character.to_string().into_bytes();
-            principal.extend(bytes.iter().map(|byte| format!("%{byte:02X}")));
+            encoded.extend(bytes.iter().map(|byte| format!("%{byte:02X}")));
         } else {
-            principal.push(character);
+            encoded.push(character);
         }
     }
-    principal
+    encoded
 }
 
 /// The user to which the principal `KIND:NAME` of a rule refers. `None` if the name is an ordinary one.
@@ -131,7 +136,7 @@ fn is_encoded(value: &str) -> bool {
 }
 
 /// A `%` without two hexadecimal digits stands for itself.
-fn percent_decode(text: &str) -> Cow<'_, str> {
+pub fn percent_decode(text: &str) -> Cow<'_, str> {
     let Some((start, escapes)) = text.split_once('%') else {
         return Cow::Borrowed(text);
     };

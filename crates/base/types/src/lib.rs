@@ -10,11 +10,15 @@ mod cluster;
 mod defect;
 mod error_chain;
 mod error_code;
+#[doc(hidden)]
+pub mod group_names;
 mod ids;
 #[doc(hidden)]
 pub mod internal_names;
 #[doc(hidden)]
 pub mod invariant;
+#[doc(hidden)]
+pub mod kafka_acl;
 #[doc(hidden)]
 pub mod kafka_user;
 mod key_hash;

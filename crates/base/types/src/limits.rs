@@ -12,6 +12,10 @@ pub const PRINCIPAL_CLAIMS_MAX: usize = 32;
 pub const PRINCIPAL_SCOPES_MAX: usize = 64;
 /// Maximum length of a scope, of a claim's name and of a claim's value that are kept for a principal, in bytes.
 pub const PRINCIPAL_CLAIM_BYTES_MAX: usize = 256;
+/// Maximum number of access rules in a cluster.
+pub const ACCESS_RULES_MAX: usize = 10_000;
+/// Maximum length of an access rule, in bytes of its text.
+pub const ACCESS_RULE_BYTES_MAX: usize = 1_024;
 /// Maximum number of partitions of one topic.
 pub const TOPIC_PARTITIONS_MAX: u32 = 4_096;
 /// Maximum replication factor.

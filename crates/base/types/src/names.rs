@@ -72,6 +72,34 @@ name! {
     InstanceId, NameKind::Instance
 }
 
+impl KeyName {
+    /// The name of an API key, or of a user with a password. A user can have any characters but white space, control
+    /// characters and `*`.
+    pub fn parse_user(text: &str) -> Result<Self, NameError> {
+        let is_refused = |character: &char| {
+            character.is_whitespace() || character.is_control() || *character == '*'
+        };
+        let fault = match text.chars().find(is_refused) {
+            Some(found) => NameFault::Character { found },
+            None if text.len() > NAME_BYTES_MAX => NameFault::TooLong {
+                length: text.len(),
+                bytes_max: NAME_BYTES_MAX,
+            },
+            None if text.bytes().all(|byte| byte == b'.') => return Self::parse(text),
+            None => return Ok(Self(Arc::from(text))),
+        };
+        Err(NameError {
+            kind: NameKind::Key,
+            fault,
+        })
+    }
+
+    /// Whether no API key can have this name. Such names need format level 4.
+    pub fn is_only_for_users(&self) -> bool {
+        check(&self.0, NameKind::Key).is_err()
+    }
+}
+
 /// What a name is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameKind {

@@ -1,9 +1,12 @@
 //! Principals: the identities of callers.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use crate::kafka_acl::CallContext;
 use crate::limits::{
     PRINCIPAL_CLAIM_BYTES_MAX, PRINCIPAL_CLAIMS_MAX, PRINCIPAL_NAME_BYTES_MAX, PRINCIPAL_SCOPES_MAX,
 };
@@ -26,7 +29,11 @@ pub enum PrincipalKind {
 /// The identity of a caller: how it authenticated, its name, and the scopes and claims of its token. Cheap to
 /// clone.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Principal(Arc<Facts>);
+pub struct Principal(Arc<Facts>, Attachment);
+
+/// The context of the present call. It is no part of the identity: it is not stored, and comparisons ignore it.
+#[derive(Clone, Default)]
+struct Attachment(Option<Arc<CallContext>>);
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Facts {
@@ -96,12 +103,15 @@ impl Principal {
     }
 
     fn of(kind: PrincipalKind, name: String) -> Self {
-        Self(Arc::new(Facts {
-            kind,
-            name,
-            scopes: BTreeSet::new(),
-            claims: BTreeMap::new(),
-        }))
+        Self(
+            Arc::new(Facts {
+                kind,
+                name,
+                scopes: BTreeSet::new(),
+                claims: BTreeMap::new(),
+            }),
+            Attachment::default(),
+        )
     }
 
     /// Parses the form that [`Display`](fmt::Display) writes.
@@ -131,12 +141,28 @@ impl Principal {
         let claims = claims
             .into_iter()
             .filter(|(name, value)| fits(name) && fits(value));
-        Self(Arc::new(Facts {
-            kind: self.0.kind,
-            name: self.0.name.clone(),
-            scopes: scopes.take(PRINCIPAL_SCOPES_MAX).collect(),
-            claims: claims.take(PRINCIPAL_CLAIMS_MAX).collect(),
-        }))
+        Self(
+            Arc::new(Facts {
+                kind: self.0.kind,
+                name: self.0.name.clone(),
+                scopes: scopes.take(PRINCIPAL_SCOPES_MAX).collect(),
+                claims: claims.take(PRINCIPAL_CLAIMS_MAX).collect(),
+            }),
+            Attachment::default(),
+        )
+    }
+
+    /// The same principal as the caller of a request. [`Self::with_facts`] removes the context again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_context(&self, context: CallContext) -> Self {
+        Self(Arc::clone(&self.0), Attachment(Some(Arc::new(context))))
+    }
+
+    /// `None` for a principal that is not calling, such as the owner of a subscription.
+    #[doc(hidden)]
+    pub fn context(&self) -> Option<CallContext> {
+        self.1.0.as_deref().copied()
     }
 
     pub fn kind(&self) -> PrincipalKind {
@@ -164,6 +190,30 @@ impl Principal {
         let claims = self.0.claims.iter();
         claims.map(|(name, value)| (name.as_str(), value.as_str()))
     }
+}
+
+impl PartialEq for Attachment {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for Attachment {}
+
+impl PartialOrd for Attachment {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Attachment {
+    fn cmp(&self, _: &Self) -> Ordering {
+        Ordering::Equal
+    }
+}
+
+impl Hash for Attachment {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 impl fmt::Display for Principal {

@@ -60,13 +60,14 @@ impl Node {
 
     /// A node that starts passes through earlier versions of the metadata, with rules and keys that were removed since. Only
     /// a node that has data, and no majority to ask, decides from what it has.
+    pub(crate) fn has_current_rules(&self) -> bool {
+        *self.registered.borrow()
+            || (majority::missing(self, RaftGroupId::METADATA).is_some()
+                && !self.raft.stored_groups().is_empty())
+    }
+
     pub(crate) fn require_current_rules(&self, origin: &Origin) -> Result<(), ApiError> {
-        let has_only_its_copy = || {
-            majority::missing(self, RaftGroupId::METADATA).is_some()
-                && !self.raft.stored_groups().is_empty()
-        };
-        if self.may_everything(origin.caller()) || *self.registered.borrow() || has_only_its_copy()
-        {
+        if self.may_everything(origin.caller()) || self.has_current_rules() {
             return Ok(());
         }
         let message = format!(

@@ -14,6 +14,7 @@ pub(crate) mod copies;
 pub(crate) mod copy_note;
 pub(crate) mod errors;
 pub(crate) mod internal_access;
+pub(crate) mod kafka_acls;
 pub(crate) mod leaders_elsewhere;
 pub(crate) mod lost;
 pub(crate) mod majority;

@@ -21,7 +21,7 @@ const DISK_FREE_PERCENT_MIN: u64 = 15;
 const CERTIFICATE_WARNING: Duration = Duration::from_secs(14 * 86_400);
 const CERTIFICATE_CRITICAL: Duration = Duration::from_secs(86_400);
 /// Clients would be treated differently by each node if these differed.
-const SHARED_SETTINGS: [&str; 12] = [
+const SHARED_SETTINGS: [&str; 13] = [
     "audit.",
     "console.",
     "auth.",
@@ -33,6 +33,7 @@ const SHARED_SETTINGS: [&str; 12] = [
     "http.allowed_origins",
     "kafka.create_topics",
     "kafka.default_partitions",
+    "kafka.external_tls",
     "text.create_topics",
 ];
 
@@ -279,6 +280,16 @@ fn examine_node(findings: &mut Findings, survey: &ClusterSurvey, report: &NodeRe
                 .iter()
                 .any(|host| address.starts_with(host))
     };
+    let external = setting("listen.kafka_external");
+    if setting("kafka.external_tls") == "off" && !is_private(external) {
+        let problem = format!("node {node} serves Kafka's clients without TLS on {external}");
+        findings
+            .add(Severity::Note, "kafka-port-without-tls", problem)
+            .remedy(
+                "remove kafka.external_tls when all its clients can use TLS",
+                "",
+            );
+    }
     let mut ports = [
         "listen.client",
         "listen.http",

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_client::admin::NodeReport;
+use flotilla_types::kafka_acl::{ANONYMOUS_USER, Acl, AclHost, AclResourceType, WILDCARD};
+use flotilla_types::limits::PRINCIPAL_CLAIM_BYTES_MAX;
 use flotilla_types::{KeyName, PrincipalKind, TopicName, kafka_user};
 
 use crate::access_rules::{Rule, first_of};
@@ -27,8 +29,11 @@ enum Cause {
     InvalidKeyName,
     TemplateWithoutValue,
     InvalidTopicName,
+    UnusableUser,
+    HostName,
     AuthOff,
     MissingKey,
+    MissingUser,
     NoIssuer,
     NoClientCertificates,
 }
@@ -37,7 +42,12 @@ pub(crate) fn examine(findings: &mut Findings, texts: &[String], callers: &Possi
     let all: BTreeSet<_> = texts.iter().map(String::as_str).collect();
     let mut unmatched: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for rule in texts.iter().filter_map(|text| Rule::parse(text)) {
-        let cause = permanent_cause(&rule).or_else(|| callers.present_cause(&rule, &all));
+        let cause = match Acl::parse(rule.text) {
+            Ok(acl) => callers.cause_for_acl(&acl),
+            Err(_) => {
+                permanent_cause(&rule, callers).or_else(|| callers.present_cause(&rule, &all))
+            }
+        };
         if let Some(cause) = cause {
             let rules = unmatched.entry((cause, rule.is_denial())).or_default();
             rules.push(rule);
@@ -96,6 +106,11 @@ fn examine_subjects_without_name(findings: &mut Findings, texts: &[String]) {
         let name = rule.principal.strip_prefix("certificate:");
         let subject =
             name.and_then(|name| kafka_user::from_rule_principal(PrincipalKind::Certificate, name));
+        let subject = subject.or_else(|| {
+            rule.principal
+                .strip_prefix("User:")
+                .map(kafka_user::percent_decode)
+        });
         subject.is_some_and(|subject| {
             kafka_user::is_distinguished_name(&subject)
                 && kafka_user::common_names(&subject).count() != 1
@@ -120,15 +135,16 @@ fn examine_subjects_without_name(findings: &mut Findings, texts: &[String]) {
 }
 
 /// A cause that no setting and no new key can remove.
-fn permanent_cause(rule: &Rule<'_>) -> Option<Cause> {
+fn permanent_cause(rule: &Rule<'_>, callers: &PossibleCallers<'_>) -> Option<Cause> {
     let (kind, name) = rule
         .principal
         .split_once(':')
         .unwrap_or((rule.principal, ""));
-    if has_unusable_distinguished_name(kind, name, rule.is_denial()) {
+    let is_user = kind == "key" && callers.has_key(name);
+    if !is_user && has_unusable_distinguished_name(kind, name, rule.is_denial()) {
         return Some(Cause::DistinguishedName);
     }
-    if kind == "key" && name != "*" && KeyName::parse(name).is_err() {
+    if !is_user && kind == "key" && name != "*" && KeyName::parse(name).is_err() {
         return Some(Cause::InvalidKeyName);
     }
     let lacks_claims = ["key", "certificate", "anonymous"].contains(&kind);
@@ -189,6 +205,43 @@ impl<'a> PossibleCallers<'a> {
         }
     }
 
+    fn cause_for_acl(&self, acl: &Acl) -> Option<Cause> {
+        let Some(user) = acl.user() else {
+            return Some(Cause::UnusableUser);
+        };
+        if acl.host() == AclHost::Name {
+            return Some(Cause::HostName);
+        }
+        if acl.resource_type() == AclResourceType::Topic
+            && acl.is_for_one_name()
+            && TopicName::parse(acl.name()).is_err()
+        {
+            return Some(Cause::InvalidTopicName);
+        }
+        if self.is_auth_off {
+            return acl.is_denial().then_some(Cause::AuthOff);
+        }
+        if [WILDCARD, ANONYMOUS_USER].contains(&user) || self.has_key(user) {
+            return None;
+        }
+        if user.len() > PRINCIPAL_CLAIM_BYTES_MAX {
+            return Some(Cause::UnusableUser);
+        }
+        if kafka_user::is_distinguished_name(user) {
+            return self
+                .refuses_certificates
+                .then_some(Cause::NoClientCertificates);
+        }
+        if kafka_user::resembles_distinguished_name(user) || user.contains('*') {
+            return Some(Cause::UnusableUser);
+        }
+        (self.refuses_tokens && self.lacks_key(user)).then_some(Cause::MissingUser)
+    }
+
+    fn has_key(&self, name: &str) -> bool {
+        self.keys.as_ref().is_some_and(|keys| keys.contains(name))
+    }
+
     fn lacks_key(&self, name: &str) -> bool {
         name != BOOTSTRAP_KEY && self.keys.as_ref().is_some_and(|keys| !keys.contains(name))
     }
@@ -213,6 +266,8 @@ impl Cause {
                 | Self::InvalidKeyName
                 | Self::TemplateWithoutValue
                 | Self::InvalidTopicName
+                | Self::UnusableUser
+                | Self::HostName
         );
         match (is_permanent, is_denial) {
             (true, true) => Severity::Critical,
@@ -227,6 +282,9 @@ impl Cause {
             Self::InvalidKeyName => "no key or user can have such a name",
             Self::TemplateWithoutValue => "their callers have no value for the template",
             Self::InvalidTopicName => "no topic can have such a name",
+            Self::UnusableUser => "no caller can have their principal",
+            Self::HostName => "their host is not an IP address",
+            Self::MissingUser => "no key or user has their name, and the nodes accept no tokens",
             Self::AuthOff => "auth.enabled is off",
             Self::MissingKey => "no key or user has their name",
             Self::NoIssuer => "the nodes accept no tokens",
@@ -248,6 +306,15 @@ impl Cause {
                 "replace them with rules that spell out the name: only tokens have claims, and anonymous has no name"
             }
             Self::InvalidTopicName => "revoke them, and add rules with the right name",
+            Self::UnusableUser => {
+                "write User:NAME, with at most 256 bytes and no wildcard; a distinguished name must follow RFC 2253, as in CN=billing,O=Shop"
+            }
+            Self::HostName => {
+                "replace the host with its address or network: names are not resolved, as in Kafka"
+            }
+            Self::MissingUser => {
+                "create the user with kafka-configs.sh; if a certificate is meant, name it by its whole subject"
+            }
             Self::AuthOff => "set auth.enabled, as docs/security.md describes",
             Self::MissingKey => {
                 "if a token or a certificate is meant, add rules for token:CLIENT_ID, token:user=SUBJECT or \
@@ -311,6 +378,31 @@ mod tests {
             let found = severities(&rules, &only_key_shop());
             assert_eq!(found, [Severity::Warning, Severity::Note], "{principal}");
             assert_eq!(severities(&rules, &PossibleCallers::default()), []);
+        }
+    }
+
+    #[test]
+    fn acl_that_denies_nobody_is_reported() {
+        for (acl, expected) in [
+            ("User:shop deny-Read@10.0.0.0/8 Topic:a", None),
+            ("User:* deny-Read Topic:a*", None),
+            ("User:pay deny-Read Topic:a", Some(Severity::Warning)),
+            ("Group:shop deny-Read Topic:a", Some(Severity::Critical)),
+            (
+                "User:CN=a,%20O=b deny-Read Topic:a",
+                Some(Severity::Critical),
+            ),
+            (
+                "User:shop deny-Read@app.example Topic:a",
+                Some(Severity::Critical),
+            ),
+            ("User:shop deny-Read Topic:a%2A", Some(Severity::Critical)),
+        ] {
+            assert_eq!(
+                severities(&[acl], &only_key_shop()),
+                Vec::from_iter(expected),
+                "{acl}"
+            );
         }
     }
 

@@ -1,5 +1,6 @@
 //! Authenticates the callers of the interfaces. Each caller gets a client that acts on its behalf.
 
+use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -8,6 +9,7 @@ use flotilla_client::{ApiError, CallerCredentials, Client, ClientError, ErrorCod
 use flotilla_identity::ScramKey;
 use flotilla_net::{ConnectionHandle, RemoteCertificate, Role};
 use flotilla_quota::Account;
+use flotilla_types::kafka_acl::CallContext;
 use futures::future::BoxFuture;
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -42,6 +44,11 @@ pub trait Authenticator: Send + Sync + 'static {
         Box::pin(std::future::ready(None))
     }
 
+    /// Whether the rights of a caller at this address can differ from those at others.
+    fn has_rules_for(&self, _address: IpAddr) -> bool {
+        false
+    }
+
     /// Whether the caller may use the reserves of connections and memory.
     fn role_of(&self, _caller: &Principal) -> Role {
         Role::Unknown
@@ -66,7 +73,7 @@ struct Shared {
     client: OnceLock<Client>,
     /// Cancelled when requests must no longer wait for new records.
     closing: CancellationToken,
-    open: Mutex<LruCache<Principal, Arc<CallerClient>>>,
+    open: Mutex<LruCache<(Principal, CallContext), Arc<CallerClient>>>,
 }
 
 /// The clients of one caller.
@@ -90,6 +97,13 @@ pub struct OwnedCredentials {
 pub struct BorrowedCredentials<'a> {
     pub token: Option<&'a str>,
     pub certificate: Option<&'a RemoteCertificate>,
+}
+
+impl CallerClient {
+    /// A client for this context alone. Unlike the shared one, it obeys rules for its address that are added later.
+    pub fn client_in(&self, context: CallContext) -> Client {
+        self.node.on_behalf_of(self.principal.in_context(context))
+    }
 }
 
 impl OwnedCredentials {
@@ -163,7 +177,10 @@ impl Callers {
         if let Some(certificate) = credentials.certificate {
             principal = certificate.add_subject(principal);
         }
-        self.caller(client, principal)
+        // All other addresses share one client, so that their records share batches.
+        let address = credentials.certificate.and_then(RemoteCertificate::address);
+        let address = address.filter(|address| self.shared.authenticator.has_rules_for(*address));
+        self.caller(client, &principal, address)
     }
 
     /// The client of the node itself, which has full access. `None` until [`Self::open`].
@@ -214,35 +231,39 @@ impl Callers {
             let error = ApiError::new(ErrorCode::Unauthenticated, message);
             return Err(AuthenticationError::Refused(error.into()));
         }
-        self.caller(client, principal)
+        self.caller(client, &principal, None)
     }
 
     fn caller(
         &self,
         client: &Client,
-        principal: Principal,
+        principal: &Principal,
+        address: Option<IpAddr>,
     ) -> Result<Arc<CallerClient>, AuthenticationError> {
         if let Some(connection) = ConnectionHandle::current()
             && let Err(error) =
-                connection.check_caller(self.shared.authenticator.role_of(&principal))
+                connection.check_caller(self.shared.authenticator.role_of(principal))
         {
             let error = ApiError::new(ErrorCode::Overloaded, error.to_string());
             return Err(AuthenticationError::Refused(error.into()));
         }
+        let context = CallContext::of_other_interface(address);
+        let key = (principal.clone(), context);
         let mut open = self.shared.open.lock();
-        if let Some(caller) = open.get(&principal) {
+        if let Some(caller) = open.get(&key) {
             return Ok(Arc::clone(caller));
         }
+        let principal = principal.in_context(context);
         let node = client.clone();
         let client = client.on_behalf_of(principal.clone());
         let publisher = Publisher::new(client.clone(), self.shared.publish_timeout);
         let caller = Arc::new(CallerClient {
-            principal: principal.clone(),
+            principal,
             publisher: publisher.map_err(AuthenticationError::Refused)?,
             client,
             node,
         });
-        open.put(principal, Arc::clone(&caller));
+        open.put(key, Arc::clone(&caller));
         Ok(caller)
     }
 }

@@ -13,6 +13,8 @@ pub struct KafkaConfig {
     pub creates_topics: bool,
     /// Whether the first member of a share group creates its queue.
     pub creates_queues: bool,
+    /// Whether new ACLs are stored as they were written. Otherwise they are translated to access rules.
+    pub keeps_acls: bool,
     /// The number of partitions of a new topic, unless the client chooses one.
     pub default_partitions: u32,
     /// Only reported to tools. The broker enforces it.
@@ -45,6 +47,7 @@ impl KafkaConfig {
             listener: KafkaListener::Main,
             creates_topics: true,
             creates_queues: true,
+            keeps_acls: false,
             default_partitions: 1,
             transaction_timeout_max: Duration::from_secs(15 * 60),
             connections_max: 10_000,

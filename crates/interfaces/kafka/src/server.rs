@@ -20,6 +20,7 @@ use crate::session::Session;
 use crate::session::departures::Departures;
 use crate::session::member_ids::MemberIds;
 use crate::session::share_drain::ShareDrain;
+use crate::session::topic_ids::TopicNames;
 use crate::socket::Stream;
 
 /// The port for Kafka's clients.
@@ -30,6 +31,7 @@ pub struct KafkaServer {
     local: Arc<dyn LocalBroker>,
     member_ids: Arc<MemberIds>,
     departures: Arc<Departures>,
+    all_topic_names: Arc<TopicNames>,
     share_drain: ShareDrain,
     conditions: Conditions,
 }
@@ -42,6 +44,7 @@ impl KafkaServer {
             local,
             member_ids: Arc::new(MemberIds::new()),
             departures: Arc::default(),
+            all_topic_names: Arc::default(),
             share_drain: ShareDrain::default(),
             conditions: Conditions::default(),
         }
@@ -123,6 +126,7 @@ impl KafkaServer {
         );
         session.shares.drain = self.share_drain.clone();
         session.departures = Arc::clone(&self.departures);
+        session.all_topic_names = Arc::clone(&self.all_topic_names);
         session.conditions = self.conditions.clone();
         session.is_plain = stream.plain().is_some();
         async move { connection::serve(stream, Arc::new(session), &stop).await }

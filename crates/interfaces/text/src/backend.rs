@@ -19,10 +19,11 @@ pub trait TextBackend: Send + Sync + 'static {
     /// The caller of a new connection without a token. The certificate is available after the first read.
     fn initial_caller(&self, certificate: &RemoteCertificate) -> Self::Caller;
 
-    /// The caller with this token. The error must not contain the token; it is usually
+    /// The caller with this token, on the connection of `previous`. The error must not contain the token; it is usually
     /// [`Unauthenticated`](super::TextCode::Broker(ErrorCode::Unauthenticated)).
     fn authenticate(
         &self,
+        previous: &Self::Caller,
         token: String,
     ) -> impl Future<Output = Result<Self::Caller, TextError>> + Send;
 

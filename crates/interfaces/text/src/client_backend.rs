@@ -83,10 +83,14 @@ impl TextBackend for ClientBackend {
         })
     }
 
-    async fn authenticate(&self, token: String) -> Result<TextCaller, TextError> {
+    async fn authenticate(
+        &self,
+        previous: &TextCaller,
+        token: String,
+    ) -> Result<TextCaller, TextError> {
         let caller = TextCaller::new(OwnedCredentials {
             token: Some(token.into()),
-            certificate: RemoteCertificate::default(),
+            certificate: previous.credentials.certificate.only_address(),
         });
         match self.enter(&caller).await {
             Ok(_) => Ok(caller),

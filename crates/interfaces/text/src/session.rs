@@ -44,6 +44,8 @@ const LINGER_BYTES_MAX: usize = 1 << 20;
 pub(crate) struct Session<'a, B: TextBackend, R, W> {
     config: &'a TextConfig,
     work: Work<'a, B>,
+    /// The client after a failed `AUTH`.
+    without_certificate: RemoteCertificate,
     reader: CommandReader<'a, R>,
     writer: ResponseWriter<W>,
     /// Whether further commands are read.
@@ -123,6 +125,7 @@ where
             },
             reader: CommandReader::new(reader, config),
             writer: ResponseWriter::new(writer),
+            without_certificate: certificate.only_address(),
             is_open: true,
             next: None,
             starting: None,
@@ -374,8 +377,7 @@ where
     }
 
     fn forget_caller(&mut self) {
-        let no_certificate = RemoteCertificate::default();
-        self.work.caller = self.work.backend.initial_caller(&no_certificate);
+        self.work.caller = self.work.backend.initial_caller(&self.without_certificate);
     }
 
     /// Adds a response, which is sent after the responses to all earlier commands.

@@ -40,7 +40,10 @@ impl<B: TextBackend> Clone for Work<'_, B> {
 impl<B: TextBackend> Work<'_, B> {
     /// The caller with this token.
     pub(crate) async fn authenticate(&self, token: &Token) -> Result<B::Caller, TextError> {
-        let known = self.backend.authenticate(token.as_str().to_owned()).await;
+        let known = self
+            .backend
+            .authenticate(&self.caller, token.as_str().to_owned())
+            .await;
         known.map_err(|mut error| {
             // A response must never contain the token.
             error.text = error.text.replace(token.as_str(), "…");

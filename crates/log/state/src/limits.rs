@@ -1,9 +1,7 @@
 //! The limits that this crate enforces. `docs/limits.md` lists them.
 
-/// Maximum number of access rules in a cluster.
-pub const ACCESS_RULES_MAX: usize = 10_000;
-/// Maximum length of an access rule, in bytes of its text.
-pub const ACCESS_RULE_BYTES_MAX: usize = 1_024;
+pub use flotilla_types::limits::{ACCESS_RULE_BYTES_MAX, ACCESS_RULES_MAX};
+
 /// Maximum number of similar rules that are shown when no access rule allows an operation.
 pub const NEAREST_ACCESS_RULES_MAX: usize = 5;
 /// Maximum number of groups of Kafka's clients with settings of their own.

@@ -6,7 +6,8 @@ use flotilla_client::ErrorCode;
 use flotilla_client::admin::QuotaUpdate;
 use flotilla_client::internal::backups::{BeginImportRequest, ImportedTopic};
 use flotilla_types::ErrorChain;
-use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
+use flotilla_types::kafka_acl::{Acl, AclOperation, AclResourceType};
+use flotilla_types::limits::{ACCESS_RULES_MAX, OFFSET_METADATA_BYTES_MAX};
 use serde::Serialize;
 
 use crate::error::ImportError;
@@ -15,13 +16,13 @@ use crate::groups::{Groups, by_group};
 use crate::partition::Partition;
 use crate::plan::{acls, quotas, settings};
 use crate::request::ImportRequest;
-use crate::selection::{Selection, matches};
+use crate::selection::Selection;
 use crate::source::{Metadata, Source, SourceError, retry};
 use crate::target::Target;
 
 const SCHEMAS_TOPIC: &str = "_schemas";
-const RULES_DIFFER: &str = "access rules differ from ACLs: each action lets its user read the settings of the resource, and \
-     User:* allows only authenticated callers. super.users and allow.everyone.if.no.acl.found are not copied";
+const SETTINGS_NOT_COPIED: &str = "ACLs are copied, but not these settings of the brokers: super.users, \
+     allow.everyone.if.no.acl.found and ssl.principal.mapping.rules. If you use them, see docs/moving-from-kafka.md";
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct CheckReport {
@@ -231,26 +232,48 @@ impl Access {
             )));
             return Ok(());
         }
-        let mut circumstances = acls::Circumstances {
-            other_topics: metadata.topics.keys().cloned().collect(),
-            administrators: BTreeSet::new(),
+        let nodes = target
+            .admin
+            .describe_nodes()
+            .await
+            .map_err(ImportError::cluster("read the settings of the nodes"))?;
+        let is_set = |key: &str| {
+            nodes
+                .iter()
+                .all(|node| node.settings.get(key).is_some_and(|value| value != "off"))
         };
-        for topic in topics {
-            circumstances.other_topics.remove(topic);
+        if !acls.is_empty() && !is_set("auth.kafka_acls") {
+            self.findings.push(Level::Unsupported.finding(format!(
+"Kafka has {} ACLs. To give them the same meaning here, set auth.kafka_acls=on on all nodes, and restart them one after another", acls.len())));
+            return Ok(());
         }
-        for key in acls::denied_keys(&acls) {
-            if target.ignores_rules(&key).await? {
-                circumstances.administrators.insert(key);
+        let mut other_topics: BTreeSet<_> = metadata.topics.keys().cloned().collect();
+        for topic in topics {
+            other_topics.remove(topic);
+        }
+        let mut plan = acls::plan(&acls, &other_topics);
+        self.findings.append(&mut plan.findings);
+        for principal in plan.denied_principals() {
+            if target.ignores_rules(&principal).await? {
+                self.findings.push(Level::Unsupported.finding(format!("an ACL denies something to {principal}, but no denial applies to an administrator: remove it from auth.administrators")));
             }
         }
-        let mut plan = acls::plan(&acls, &circumstances);
-        self.findings.append(&mut plan.findings);
-        self.rules = plan.rules;
+        self.rules = plan.acls.iter().map(Acl::to_string).collect();
         if !self.rules.is_empty() {
-            self.findings.push(Level::Warning.finding(RULES_DIFFER));
+            self.findings
+                .push(Level::Warning.finding(SETTINGS_NOT_COPIED));
         }
-        self.check_users(target, users).await?;
-        self.check_reach(target, topics).await
+        // Only the users of SCRAM surely have a password.
+        let level_of_others = if is_set("auth.issuers") {
+            Level::Warning
+        } else {
+            Level::Unsupported
+        };
+        let others = plan.users_without_certificate().into_iter();
+        let mut needed: BTreeMap<_, _> = others.map(|user| (user, level_of_others)).collect();
+        needed.extend(users.into_iter().map(|user| (user, Level::Unsupported)));
+        self.check_users(target, needed).await?;
+        self.check_reach(target, &plan.acls, topics).await
     }
 
     pub(crate) async fn add_quotas(
@@ -298,13 +321,8 @@ impl Access {
     async fn check_users(
         &mut self,
         target: &Target,
-        users: Vec<String>,
+        mut missing: BTreeMap<String, Level>,
     ) -> Result<(), ImportError> {
-        let mut missing = BTreeSet::from_iter(users);
-        let allowed = self
-            .allowances()
-            .filter_map(|[principal, _, _]| principal.strip_prefix("key:"));
-        missing.extend(allowed.map(str::to_owned));
         for key in target
             .admin
             .list_keys()
@@ -313,9 +331,9 @@ impl Access {
         {
             missing.remove(&key.name);
         }
-        for user in missing {
-            self.findings.push(Level::Unsupported.finding(format!(
-                "user {user} does not exist here, and its password cannot be read: create it, or add rules for its certificate or token"
+        for (user, level) in missing {
+            self.findings.push(level.finding(format!(
+                "user {user} does not exist here, and its password cannot be read: create it, unless it is the subject of a token. ACLs must name a certificate by its whole subject"
             )));
         }
         Ok(())
@@ -325,6 +343,7 @@ impl Access {
     async fn check_reach(
         &mut self,
         target: &Target,
+        acls: &[Acl],
         imported: &[String],
     ) -> Result<(), ImportError> {
         let topics = target
@@ -338,37 +357,38 @@ impl Access {
             .await
             .map_err(ImportError::cluster("list the access rules"))?;
         let present = BTreeSet::from_iter(present);
-        let mut findings = Vec::new();
-        for words in self.allowances() {
-            let rule = words.join(" ");
-            let Some(pattern) = words[2]
-                .strip_prefix("topic:")
-                .filter(|_| !present.contains(&rule))
-            else {
-                continue;
+        let new: Vec<_> = acls
+            .iter()
+            .filter(|acl| !present.contains(&acl.to_string()))
+            .collect();
+        let total = present.len() + new.len();
+        if total > ACCESS_RULES_MAX {
+            self.rules.clear();
+            self.findings.push(Level::Unsupported.finding(format!("no ACL is copied, because the cluster would have {total} access rules, and the limit is {ACCESS_RULES_MAX}: delete unused ACLs, or use prefixes")));
+            return Ok(());
+        }
+        let mut others: BTreeSet<_> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        for topic in imported {
+            others.remove(topic.as_str());
+        }
+        for acl in new {
+            let reaches = |name: &&str| match acl.resource_type() {
+                AclResourceType::Topic => acl.matches_name(name),
+                // With these, a user can delete every topic, or give itself every right.
+                AclResourceType::Cluster => {
+                    !acl.is_denial()
+                        && (acl.covers(AclOperation::Delete) || acl.covers(AclOperation::Alter))
+                }
+                _ => false,
             };
-            let names = topics.iter().map(|topic| topic.name.as_str());
-            let reached: Vec<_> = names
-                .filter(|name| matches(pattern, name) && !imported.iter().any(|own| own == name))
-                .collect();
+            let reached: Vec<_> = others.iter().copied().filter(reaches).collect();
             if !reached.is_empty() {
-                findings.push(Level::Warning.finding(format!(
-                    "the rule `{rule}` also applies to topics that exist here: {}",
+                self.findings.push(Level::Warning.finding(format!(
+                    "the ACL `{acl}` also applies to topics that exist here: {}",
                     listed(&reached)
                 )));
             }
         }
-        self.findings.append(&mut findings);
         Ok(())
-    }
-
-    /// The principal, the action and the resource of each rule that allows something.
-    fn allowances(&self) -> impl Iterator<Item = [&str; 3]> {
-        let words = self
-            .rules
-            .iter()
-            .map(|rule| Vec::from_iter(rule.split(' ')));
-        let rules = words.filter_map(|words| <[&str; 3]>::try_from(words).ok());
-        rules.filter(|[_, action, _]| !action.starts_with("deny-"))
     }
 }

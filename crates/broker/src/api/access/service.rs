@@ -431,7 +431,7 @@ impl LocalCall for v1::DeleteKeyRequest {
         service: &AccessService,
         origin: Origin,
     ) -> Result<Self::Response, ApiError> {
-        let name = KeyName::parse(&self.name)?;
+        let name = KeyName::parse_user(&self.name)?;
         service.node.allow_credentials_for(&origin, &name)?;
         service.change(&MetadataCommand::RemoveKey { name }).await?;
         Ok(v1::DeleteKeyResponse {})

@@ -204,6 +204,9 @@ async fn require_level_for(
     if saved.uses_subjects() {
         node.require_subjects().await?;
     }
+    if saved.uses_kafka_security() {
+        node.require_kafka_security().await?;
+    }
     if saved.uses_later_subjects() {
         let feature = "a backup with metadata of schemas, key_subjects or value_subjects";
         node.require_later_subjects(feature).await?;

@@ -13,9 +13,9 @@ use super::service::KafkaAdminService;
 use crate::core::audit::Change;
 use crate::core::auth::{BOOTSTRAP, scram_key_of};
 use crate::core::call::{Access, Audit, Call, Local, LocalCall};
-use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
+use crate::core::{errors, kafka_acls};
 
 /// No secret is known to have this hash, so a user cannot authenticate as an API key.
 const NO_SECRET: KeyHash = KeyHash::new([0; 32]);
@@ -79,7 +79,7 @@ impl LocalCall for internal::ChangePasswordRequest {
     ) -> Result<Self::Response, ApiError> {
         let node = &service.node;
         let name =
-            KeyName::parse(&self.user).map_err(|error| errors::invalid(error.to_string()))?;
+            KeyName::parse_user(&self.user).map_err(|error| errors::invalid(error.to_string()))?;
         let mechanism = ScramMechanism::with_number(self.mechanism);
         let mechanism = mechanism.ok_or_else(|| errors::invalid("unknown SCRAM mechanism"))?;
         node.allow_credentials_for(&origin, &name)?;
@@ -89,6 +89,12 @@ impl LocalCall for internal::ChangePasswordRequest {
         if name.as_str() == BOOTSTRAP || known.is_some_and(|key| key.passwords.is_empty()) {
             return Err(errors::invalid(format!(
                 "{name} is an API key: use another name, or delete the key with `flotilla key delete`"
+            )));
+        }
+        // ACLs that are translated to rules would take such a name for a token or a certificate.
+        if known.is_none() && name.is_only_for_users() && !kafka_acls::is_on(node) {
+            return Err(errors::invalid(format!(
+                "the user {name} has other characters than A-Z a-z 0-9 . _ -, which needs auth.kafka_acls=on on all nodes"
             )));
         }
         let command = match &self.password {

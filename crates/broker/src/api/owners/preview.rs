@@ -72,7 +72,10 @@ impl AccessChange {
 
     /// Such a rule is valid, because the secret can be added later.
     fn missing_secrets(&self, node: &Node) -> Vec<String> {
-        let resources = self.grant.iter().map(AccessRule::resource);
+        let resources = self
+            .grant
+            .iter()
+            .filter_map(|rule| Some(rule.native()?.resource()));
         let secrets = resources.filter(|resource| resource.kind() == ResourceKind::Secret);
         let names = secrets.filter_map(|resource| resource.literal());
         let missing = names.filter(|name| !has_secret(name, &node.config.secrets_directory));

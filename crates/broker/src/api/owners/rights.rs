@@ -1,7 +1,7 @@
 //! Compares the rights of a principal with the needs of work.
 
 use flotilla_protocol::{ApiError, InternalUse};
-use flotilla_state::access::{AccessAction, AccessRules, Resource};
+use flotilla_state::access::{AccessAction, AccessRule, AccessRules, Resource};
 use flotilla_state::metadata::Work;
 use flotilla_types::{ErrorCode, Principal};
 
@@ -78,7 +78,7 @@ impl<'a> Rights<'a> {
         let used = InternalUse::of(topic);
         matches!(used, Some(InternalUse::AuditLog | InternalUse::Service(_)))
             && !self.are_denied(need)
-            && rules.iter().any(|rule| {
+            && rules.iter().filter_map(AccessRule::native).any(|rule| {
                 !rule.is_denial()
                     && rule.action().covers(AccessAction::Consume)
                     && rule.principal().matches(self.principal)

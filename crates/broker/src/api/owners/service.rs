@@ -141,7 +141,11 @@ impl LocalCall for v1::PreviewAccessChangeRequest {
             grant: read_rules(&self.grant)?,
             revoke: read_rules(&self.revoke)?,
             create_key: self.create_key.as_deref().map(KeyName::parse).transpose()?,
-            delete_key: self.delete_key.as_deref().map(KeyName::parse).transpose()?,
+            delete_key: self
+                .delete_key
+                .as_deref()
+                .map(KeyName::parse_user)
+                .transpose()?,
         };
         let node = Arc::clone(&service.node);
         node.catch_up().await?;

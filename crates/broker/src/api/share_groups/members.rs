@@ -1,6 +1,6 @@
 //! The members of the share groups whose coordinators this node leads, and the calls about them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use flotilla_protocol::ApiError;
@@ -195,6 +195,10 @@ impl CoordinatorCall for internal::DescribeShareGroupRequest {
         if members.is_empty() && queues.is_empty() {
             return Err(errors::unknown_group(&id));
         }
+        let topics: BTreeSet<_> = members
+            .iter()
+            .flat_map(|member| member.topics.iter().cloned())
+            .collect();
         let sees = |topic: &str| node.sees(origin, Resource::Topic(topic));
         queues.retain(|(_, work)| sees(topic_of(work)));
         for member in &mut members {
@@ -206,6 +210,7 @@ impl CoordinatorCall for internal::DescribeShareGroupRequest {
         Ok(internal::ShareGroup {
             members,
             queues: queues.collect(),
+            assigned_topics: Vec::from_iter(topics),
         })
     }
 }

@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 
 use flotilla_net::RemoteCertificate;
 use flotilla_protocol::ApiError;
+use flotilla_types::kafka_acl::CallContext;
 use flotilla_types::{CallerCredentials, ErrorCode, Principal, bearer};
 use tonic::Status;
 use tonic::codegen::{Service, http};
@@ -66,10 +67,14 @@ impl AuthLayer {
                     (None, _) => {}
                 }
                 let (caller, valid_until) = identified?;
-                match certificate {
-                    Some(certificate) => Ok((certificate.add_subject(caller), valid_until)),
-                    None => Ok((caller, valid_until)),
-                }
+                let caller = match certificate {
+                    Some(certificate) => certificate.add_subject(caller),
+                    None => caller,
+                };
+                let context = CallContext::of_other_interface(
+                    certificate.and_then(RemoteCertificate::address),
+                );
+                Ok((caller.in_context(context), valid_until))
             }
             Self::Peers => {
                 let metadata = MetadataMap::from_headers(std::mem::take(&mut head.headers));

@@ -10,7 +10,7 @@ use flotilla_identity::{
 use flotilla_protocol::ApiError;
 use flotilla_state::access::AccessKey;
 use flotilla_state::metadata::MetadataState;
-use flotilla_types::kafka_user::SUBJECT_CLAIM;
+use flotilla_types::kafka_user::{SUBJECT_CLAIM, percent_encode};
 use flotilla_types::{
     CallerCredentials, CertificateIdentity, ErrorCode, KeyName, Principal, PrincipalKind,
 };
@@ -93,7 +93,10 @@ impl Authenticator {
             (None, Some(certificate)) => {
                 let valid_until = ValidUntil::at(certificate.expires_at);
                 valid_until.check(self.clock.now())?;
-                Ok((principal_of_certificate(certificate)?, valid_until))
+                Ok((
+                    principal_of_certificate(certificate, &self.config)?,
+                    valid_until,
+                ))
             }
             (None, None) if self.config.anonymous => {
                 Ok((Principal::anonymous(), ValidUntil::FOREVER))
@@ -130,7 +133,7 @@ impl Authenticator {
         if caller.kind() != PrincipalKind::Key || caller.name() == BOOTSTRAP {
             return false;
         }
-        let name = KeyName::parse(caller.name());
+        let name = KeyName::parse_user(caller.name());
         !name.is_ok_and(|name| self.state.borrow().access_keys().named(&name).is_some())
     }
 
@@ -147,7 +150,7 @@ impl Authenticator {
         let refused = |message: String| ApiError::new(ErrorCode::Unauthenticated, message);
         let is_registered = *self.is_registered.borrow();
         let state = self.state.borrow().clone();
-        let known = KeyName::parse(name).ok();
+        let known = KeyName::parse_user(name).ok();
         // The name is not repeated, because it may be a secret in the wrong field.
         let known = known
             .and_then(|name| state.access_keys().named(&name))
@@ -225,7 +228,10 @@ fn principal_of(verified: &VerifiedToken) -> Result<Principal, ApiError> {
     Ok(principal.with_facts(verified.scopes.iter().cloned(), claims))
 }
 
-fn principal_of_certificate(certificate: CertificateIdentity<'_>) -> Result<Principal, ApiError> {
+fn principal_of_certificate(
+    certificate: CertificateIdentity<'_>,
+    config: &AuthConfig,
+) -> Result<Principal, ApiError> {
     let unfit = |reason: &str| {
         let message = format!("the client certificate cannot be used for authentication: {reason}");
         ApiError::new(ErrorCode::Unauthenticated, message)
@@ -233,7 +239,11 @@ fn principal_of_certificate(certificate: CertificateIdentity<'_>) -> Result<Prin
     let name = certificate
         .name
         .ok_or_else(|| unfit("it has neither a common name in its subject nor a DNS name"))?;
-    let named = Principal::named(PrincipalKind::Certificate, name);
+    let named = if config.kafka_acls && name.contains(' ') {
+        Principal::named(PrincipalKind::Certificate, &percent_encode(name))
+    } else {
+        Principal::named(PrincipalKind::Certificate, name)
+    };
     named.map_err(|error| unfit(&error.to_string()))
 }
 

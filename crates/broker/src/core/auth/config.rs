@@ -18,6 +18,8 @@ pub struct AuthConfig {
     pub administrators: Vec<Principal>,
     /// An API key that all nodes accept from the first start. Its principal is `key:bootstrap`.
     pub bootstrap_key: Option<BootstrapKey>,
+    /// Whether callers have the names that they have in Kafka, and those without other rules only the rights of their ACLs.
+    pub kafka_acls: bool,
 }
 
 /// What a node needs to check the API key in its configuration.

@@ -4,6 +4,7 @@
 
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1::Caller;
+use flotilla_types::kafka_acl::{AclPurpose, CallContext};
 use flotilla_types::{ErrorCode, Principal, PrincipalKind, Timestamp};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
@@ -26,6 +27,10 @@ pub(crate) fn write(caller: &Principal, valid_until: ValidUntil, headers: &mut M
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect(),
         valid_until_ms: valid_until.end().map(Timestamp::as_millis),
+        address: caller.context().map(|context| context.address.to_string()),
+        acl_purpose: caller
+            .context()
+            .map_or(0, |context| context.purpose.code().into()),
     };
     headers.insert_bin(CALLER, MetadataValue::from_bytes(&message.to_bytes()));
 }
@@ -42,7 +47,16 @@ pub(crate) fn read(headers: &MetadataMap) -> Result<(Principal, ValidUntil), Api
     let end = message.valid_until_ms.map(Timestamp::from_millis);
     let valid_until = end.map_or(ValidUntil::FOREVER, ValidUntil::at);
     let principal = principal.with_facts(message.scopes, message.claims);
-    Ok((principal, valid_until))
+    let Some(address) = message.address else {
+        return Ok((principal, valid_until));
+    };
+    let purpose = i8::try_from(message.acl_purpose).map_err(|_| refuse())?;
+    let context = CallContext {
+        address: address.parse().map_err(|_| refuse())?,
+        // A later release may have further purposes.
+        purpose: AclPurpose::with_code(purpose).unwrap_or(AclPurpose::Plain),
+    };
+    Ok((principal.in_context(context), valid_until))
 }
 
 #[cfg(test)]

@@ -11,7 +11,8 @@ use flotilla_filter::Filter;
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessRule, ResourceKind};
 use flotilla_state::metadata::{
-    FormatLevel, MetadataCommand, ReplicaCommand, SubjectCommand, Topic, WorkCommand, WorkKind,
+    FormatLevel, KafkaAdminCommand, MetadataCommand, ReplicaCommand, SubjectCommand, Topic,
+    WorkCommand, WorkKind,
 };
 use flotilla_types::ErrorCode;
 use tokio::time::timeout;
@@ -32,6 +33,8 @@ const DECODING_LEVEL: FormatLevel = FormatLevel::new(3);
 const QUEUE_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(4);
 /// From this format level on, a subscription can have `on_filter_error`, and a filter can convert numbers and read the type.
 const FILTER_ERRORS_LEVEL: FormatLevel = FormatLevel::new(4);
+/// From this format level on, ACLs can be stored as they were written, and users can have the names that they have in Kafka.
+const KAFKA_SECURITY_LEVEL: FormatLevel = FormatLevel::new(4);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -93,6 +96,17 @@ impl Node {
     pub(crate) async fn require_queues(&self) -> Result<(), ApiError> {
         let required = self
             .require_level(QUEUES_LEVEL, "queues and share groups")
+            .await;
+        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    }
+
+    /// The same for [`KAFKA_SECURITY_LEVEL`].
+    pub(crate) async fn require_kafka_security(&self) -> Result<(), ApiError> {
+        let required = self
+            .require_level(
+                KAFKA_SECURITY_LEVEL,
+                "the ACLs and users of auth.kafka_acls",
+            )
             .await;
         required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
     }
@@ -180,6 +194,9 @@ impl Node {
         if let Some(feature) = later_feature_of_subjects(command) {
             self.require_later_subjects(feature).await?;
         }
+        if uses_kafka_security(command) {
+            self.require_kafka_security().await?;
+        }
         if has_denials(command) {
             self.require_owners("rules that deny").await?;
         }
@@ -259,7 +276,7 @@ fn has_rules_for_owners(command: &MetadataCommand) -> bool {
     let mut kinds = grant
         .iter()
         .chain(revoke)
-        .map(|rule| rule.resource().kind());
+        .filter_map(AccessRule::resource_kind);
     kinds.any(|kind| {
         matches!(
             kind,
@@ -283,7 +300,7 @@ fn uses_subjects(command: &MetadataCommand) -> bool {
         }
         MetadataCommand::ChangeAccess { grant, revoke } => {
             let mut rules = grant.iter().chain(revoke);
-            rules.any(|rule| rule.resource().kind() == ResourceKind::Subject)
+            rules.any(|rule| rule.resource_kind() == Some(ResourceKind::Subject))
         }
         MetadataCommand::Together { commands, .. } => commands.iter().any(uses_subjects),
         MetadataCommand::Part(part) => part.commands.iter().any(uses_subjects),
@@ -313,6 +330,19 @@ fn later_feature_of_subjects(command: &MetadataCommand) -> Option<&'static str> 
         MetadataCommand::Part(part) => part.commands.iter().find_map(later_feature_of_subjects),
         MetadataCommand::OnBehalf(request) => later_feature_of_subjects(&request.command),
         _ => None,
+    }
+}
+
+fn uses_kafka_security(command: &MetadataCommand) -> bool {
+    match command {
+        MetadataCommand::ChangeAccess { grant, revoke } => {
+            grant.iter().chain(revoke).any(|rule| rule.acl().is_some())
+        }
+        MetadataCommand::KafkaAdmin(KafkaAdminCommand::SetPasswords { user }) => {
+            user.name.is_only_for_users()
+        }
+        MetadataCommand::RemoveKey { name } => name.is_only_for_users(),
+        _ => false,
     }
 }
 
@@ -356,7 +386,7 @@ fn later_key(command: &MetadataCommand) -> Option<&str> {
         }
         MetadataCommand::ChangeAccess { grant, revoke } => {
             let mut rules = grant.iter().chain(revoke);
-            let is_later = rules.any(|rule| rule.resource().kind() == ResourceKind::Service);
+            let is_later = rules.any(|rule| rule.resource_kind() == Some(ResourceKind::Service));
             is_later.then_some("rules for services")
         }
         MetadataCommand::Together { commands, .. } => commands.iter().find_map(later_key),

@@ -8,6 +8,7 @@ use flotilla_client::admin::Surveyor;
 use flotilla_client::{ClientError, Principal, Timestamp};
 use flotilla_doctor::{Examination, Scope};
 use flotilla_ingress::CallerClient;
+use flotilla_types::kafka_acl::CallContext;
 use lru::LruCache;
 use tokio::time::Instant;
 
@@ -15,7 +16,9 @@ const AGE_MAX: Duration = Duration::from_secs(5);
 const CALLERS_MAX: NonZeroUsize = NonZeroUsize::new(32).expect("invariant: it is not zero");
 
 /// One for each caller, because callers see different groups, subscriptions and connectors.
-pub(crate) struct Examinations(parking_lot::Mutex<LruCache<(Principal, Scope), Arc<Shared>>>);
+pub(crate) struct Examinations(parking_lot::Mutex<LruCache<Key, Arc<Shared>>>);
+
+type Key = (Principal, Option<CallContext>, Scope);
 
 /// It is locked during an examination, so that concurrent requests wait for its result.
 type Shared = tokio::sync::Mutex<Examiner>;
@@ -38,7 +41,7 @@ impl Examinations {
     ) -> Result<Arc<Examination>, ClientError> {
         let admin = caller.client.admin();
         let shared = Arc::clone(self.0.lock().get_or_insert(
-            (caller.principal.clone(), scope),
+            (caller.principal.clone(), caller.principal.context(), scope),
             || {
                 let surveyor = match scope {
                     Scope::Cluster => admin.surveyor(),

@@ -2,54 +2,51 @@
 
 use flotilla_client::Client;
 use flotilla_client::internal::may;
+use flotilla_local::{AclDecision, AclTarget};
+use flotilla_types::kafka_acl::AclOperation::{
+    self, Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
+    IdempotentWrite, Read, Write,
+};
 
+use super::Call;
 use crate::limits::KAFKA_AUTHORIZED_RESOURCES_MAX;
 
 /// The response does not have the operations.
 pub(super) const NOT_ASKED: i32 = i32::MIN;
 
-const READ: i32 = 1 << 3;
-const WRITE: i32 = 1 << 4;
-const CREATE: i32 = 1 << 5;
-const DELETE: i32 = 1 << 6;
-const ALTER: i32 = 1 << 7;
-const DESCRIBE: i32 = 1 << 8;
-const CLUSTER_ACTION: i32 = 1 << 9;
-const DESCRIBE_CONFIGS: i32 = 1 << 10;
-const ALTER_CONFIGS: i32 = 1 << 11;
-const IDEMPOTENT_WRITE: i32 = 1 << 12;
-
-/// Our actions, with the operations that each one allows.
-type Actions = &'static [(&'static str, i32)];
+/// The operations of a kind of resource, by the action that allows them.
+type Actions = &'static [(&'static str, &'static [AclOperation])];
 
 const OF_TOPIC: Actions = &[
-    ("consume", READ),
-    ("publish", WRITE),
-    ("create", CREATE),
-    ("delete", DELETE),
-    ("alter", ALTER | ALTER_CONFIGS),
-    ("describe", DESCRIBE | DESCRIBE_CONFIGS),
+    ("consume", &[Read]),
+    ("publish", &[Write]),
+    ("create", &[Create]),
+    ("delete", &[Delete]),
+    ("alter", &[Alter, AlterConfigs]),
+    ("describe", &[Describe, DescribeConfigs]),
 ];
 const OF_GROUP: Actions = &[
-    ("consume", READ),
-    ("delete", DELETE),
-    ("alter", ALTER_CONFIGS),
-    ("describe", DESCRIBE | DESCRIBE_CONFIGS),
+    ("consume", &[Read]),
+    ("delete", &[Delete]),
+    ("alter", &[AlterConfigs]),
+    ("describe", &[Describe, DescribeConfigs]),
 ];
 const OF_CLUSTER: Actions = &[
-    ("alter", CREATE | ALTER | CLUSTER_ACTION | ALTER_CONFIGS),
-    ("describe", DESCRIBE | DESCRIBE_CONFIGS | IDEMPOTENT_WRITE),
+    ("alter", &[Create, Alter, ClusterAction, AlterConfigs]),
+    ("describe", &[Describe, DescribeConfigs, IdempotentWrite]),
 ];
 
 /// Finds the operations for one response.
 pub(super) struct Authorized<'a> {
+    call: &'a Call,
     client: &'a Client,
     resources_left: usize,
 }
 
 impl<'a> Authorized<'a> {
-    pub(super) const fn new(client: &'a Client, is_asked: bool) -> Self {
+    pub(super) const fn new(call: &'a Call, client: &'a Client, is_asked: bool) -> Self {
         Self {
+            call,
             client,
             resources_left: if is_asked {
                 KAFKA_AUTHORIZED_RESOURCES_MAX
@@ -60,28 +57,47 @@ impl<'a> Authorized<'a> {
     }
 
     pub(super) async fn on_topic(&mut self, name: &str) -> i32 {
-        self.on("topic:", name, OF_TOPIC).await
+        self.on(AclTarget::Topic(name), &format!("topic:{name}"), OF_TOPIC)
+            .await
     }
 
     /// `id` is the stored one.
     pub(super) async fn on_group(&mut self, id: &str) -> i32 {
-        self.on("group:", id, OF_GROUP).await
+        self.on(AclTarget::Group(id), &format!("group:{id}"), OF_GROUP)
+            .await
     }
 
     pub(super) async fn on_cluster(&mut self) -> i32 {
-        self.on("cluster", "", OF_CLUSTER).await
+        if self.resources_left > 0
+            && self.call.session.check_acls(Describe, AclTarget::Cluster) == AclDecision::Refused
+        {
+            return 0;
+        }
+        self.on(AclTarget::Cluster, "cluster", OF_CLUSTER).await
     }
 
-    async fn on(&mut self, kind: &str, name: &str, actions: Actions) -> i32 {
+    async fn on(&mut self, target: AclTarget<'_>, resource: &str, actions: Actions) -> i32 {
         if self.resources_left == 0 {
             return NOT_ASKED;
         }
         self.resources_left -= 1;
-        let (admin, resource) = (self.client.admin(), format!("{kind}{name}"));
+        let admin = self.client.admin();
         let mut allowed = 0_i32;
         for (action, operations) in actions {
-            match may(&admin, action, &resource).await {
-                Ok(true) => allowed |= operations,
+            let mut undecided = 0_i32;
+            for operation in *operations {
+                let bit = 1 << operation.code();
+                match self.call.session.check_acls(*operation, target) {
+                    AclDecision::Allowed => allowed |= bit,
+                    AclDecision::LeftToRules => undecided |= bit,
+                    AclDecision::Refused => {}
+                }
+            }
+            if undecided == 0 {
+                continue;
+            }
+            match may(&admin, action, resource).await {
+                Ok(true) => allowed |= undecided,
                 Ok(false) => {}
                 // The rest of the response is still useful, and should not wait for further errors.
                 Err(_) => {

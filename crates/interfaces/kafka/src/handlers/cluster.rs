@@ -179,7 +179,7 @@ pub(super) async fn describe(
         CONTROLLERS => only_brokers(KafkaError::MISMATCHED_ENDPOINT_TYPE),
         _ => only_brokers(KafkaError::UNSUPPORTED_ENDPOINT_TYPE),
     };
-    let operations = Authorized::new(client, is_asked).on_cluster().await;
+    let operations = Authorized::new(call, client, is_asked).on_cluster().await;
     response.throttle_time();
     write_error(response, found.as_ref().err());
     if call.version >= 1 {

@@ -3,9 +3,12 @@
 use flotilla_client::admin::KafkaNode;
 use flotilla_client::internal::{describe_topic_with_keys, list_kafka_nodes_with_zones};
 use flotilla_client::{Client, TopicName};
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::{AclOperation, AclPurpose};
 use futures::FutureExt;
 use tokio::sync::OnceCell;
 
+use super::acl_checks;
 use super::admin::group_settings::{self, GROUP};
 use super::admin::require_alter_cluster;
 use super::broker_configs::BrokerChanges;
@@ -157,6 +160,7 @@ async fn describe_broker(
     nodes: &Nodes,
     defaults: &Defaults,
 ) -> Result<Vec<Setting>, ResponseError> {
+    acl_checks::require(call, AclOperation::DescribeConfigs, AclTarget::Cluster)?;
     let defaults = defaults.read(client).await?;
     if name.is_empty() {
         return Ok(broker_settings::describe_defaults(defaults));
@@ -181,17 +185,23 @@ async fn describe_broker(
 }
 
 /// Changes the named settings.
-pub(super) async fn alter(client: &Client, request: &mut Reader, response: &mut Writer) -> Handled {
-    change(client, request, response, Others::Stay).await
-}
-
-/// Sets the named settings, and resets all others.
-pub(super) async fn replace(
+pub(super) async fn alter(
+    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
-    change(client, request, response, Others::AreReset).await
+    change(call, client, request, response, Others::Stay).await
+}
+
+/// Sets the named settings, and resets all others.
+pub(super) async fn replace(
+    call: &Call,
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
+    change(call, client, request, response, Others::AreReset).await
 }
 
 /// Reads a list of names and values.
@@ -220,6 +230,7 @@ fn read_operations(request: &mut Reader) -> Read<Option<Operations>> {
 }
 
 async fn change(
+    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
@@ -238,6 +249,7 @@ async fn change(
         |(resource, _)| resource,
         |(resource, operations)| {
             change_one(
+                call,
                 client,
                 resource,
                 operations.as_deref(),
@@ -261,6 +273,7 @@ async fn change(
 }
 
 async fn change_one(
+    call: &Call,
     client: &Client,
     resource: &Resource,
     operations: Option<&[(String, Operation)]>,
@@ -288,7 +301,7 @@ async fn change_one(
             changes.dry_run = only_validates;
             group_settings::change(client, &changes).await
         }
-        (BROKER, name) => change_broker(client, name, operations, others, only_validates).await,
+        (BROKER, name) => change_broker(call, name, operations, others, only_validates).await,
         _ => Err(unknown_kind()),
     }
 }
@@ -332,12 +345,13 @@ async fn change_topic(
 }
 
 async fn change_broker(
-    client: &Client,
+    call: &Call,
     name: &str,
     operations: &[(String, Operation)],
     others: Others,
     only_validates: bool,
 ) -> Result<(), ResponseError> {
+    let client = &call.session.client(AclPurpose::AlterClusterConfigs).await?;
     require_alter_cluster(client).await?;
     let mut changes = BrokerChanges::of(name, operations)?;
     if name.is_empty() {

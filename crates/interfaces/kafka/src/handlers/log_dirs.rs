@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 
 use flotilla_client::Client;
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 
+use super::acl_checks;
 use super::admin::{Placements, require_alter_cluster};
 use super::repeats::{merged, merged_distinct};
 use super::response_error::ResponseError;
@@ -128,6 +131,8 @@ async fn read_placements(
 }
 
 async fn read_sizes(call: &Call, client: &Client) -> Result<Sizes, KafkaError> {
+    acl_checks::require(call, AclOperation::Describe, AclTarget::Cluster)
+        .map_err(|error| error.code)?;
     let described = client.admin().describe_visible_partitions().await;
     let described = described.map_err(|error| KafkaError::of(&error))?;
     let mut sizes = Sizes::new();

@@ -10,6 +10,7 @@ use flotilla_client::{
 use futures::FutureExt;
 use tokio::sync::OnceCell;
 
+use super::acl_checks;
 use super::authorized::{Authorized, NOT_ASKED};
 use super::cluster::{Brokers, NO_NODE, number, write_broker};
 use super::each_topic::{NO_TIMEOUT, change_all};
@@ -53,8 +54,9 @@ pub(super) async fn handle(
     // In version 0, an empty list means all topics.
     let wanted = wanted.filter(|wanted| version > 0 || !wanted.is_empty());
     let may_create = version < 4 || request.bool()?;
-    let mut on_cluster = Authorized::new(client, (8..=10).contains(&version) && request.bool()?);
-    let on_topics = Authorized::new(client, version >= 8 && request.bool()?);
+    let mut on_cluster =
+        Authorized::new(call, client, (8..=10).contains(&version) && request.bool()?);
+    let on_topics = Authorized::new(call, client, version >= 8 && request.bool()?);
     let (mut brokers, mut topics) = find(call, client, wanted, may_create).await?;
     let successor = call.session.successor_for(&call.client_id).await;
     let is_moved = brokers.move_to(&successor, call.session.config.listener);
@@ -122,7 +124,7 @@ pub(super) async fn describe_partitions(
         (first_topic.as_str(), first_index),
         partitions_max,
     );
-    add_operations(&mut topics, Authorized::new(client, true)).await;
+    add_operations(&mut topics, Authorized::new(call, client, true)).await;
     response.throttle_time();
     response.array(&topics, |response, found| {
         let topic = found.topic.as_ref();
@@ -184,9 +186,12 @@ fn cut_page(
 
 async fn add_operations(topics: &mut [Found], mut authorized: Authorized<'_>) {
     for found in topics {
-        if let Ok(topic) = &found.topic {
-            found.operations = authorized.on_topic(topic.name.as_str()).await;
-        }
+        let name = match (&found.topic, &found.wanted.name) {
+            (Ok(topic), _) => topic.name.as_str(),
+            (Err(KafkaError::UNKNOWN_TOPIC_OR_PARTITION), Some(name)) => name.as_str(),
+            _ => continue,
+        };
+        found.operations = authorized.on_topic(name).await;
     }
 }
 
@@ -256,7 +261,7 @@ async fn find_one(
     let of = |error: ClientError| KafkaError::of(&error);
     // With an id, the name is absent or empty.
     let Some(name) = wanted.name.as_ref().filter(|_| wanted.id == 0) else {
-        let name = call.session.topic_names.name_of(client, wanted.id).await;
+        let name = acl_checks::topic_name(call, client, wanted.id).await;
         let name = name.map_err(of)?.ok_or(KafkaError::UNKNOWN_TOPIC_ID)?;
         return client.admin().describe_topic(&name).await.map_err(of);
     };

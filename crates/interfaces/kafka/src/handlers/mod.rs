@@ -2,6 +2,7 @@
 //! write the response field by field, in the order of Kafka's message definitions.
 
 mod access;
+mod acl_checks;
 mod admin;
 mod api_versions;
 mod authorized;
@@ -189,7 +190,9 @@ impl Call {
     }
 
     async fn client(&self) -> Result<Client, ClientError> {
-        self.session.client().await
+        self.session
+            .client(acl_checks::purpose_of(self.facts.api))
+            .await
     }
 
     /// `None` if the node stops before the wait is over.
@@ -266,7 +269,7 @@ impl Call {
             Api::DescribeAcls => access::describe(self, client, request, response).await,
             Api::CreateAcls => access::create(self, client, request, response).await,
             Api::DeleteAcls => access::delete(self, client, request, response).await,
-            Api::DescribeClientQuotas => quotas::describe(client, request, response).await,
+            Api::DescribeClientQuotas => quotas::describe(self, client, request, response).await,
             Api::AlterClientQuotas => quotas::alter(client, request, response).await,
             Api::Fetch => fetch::handle(self, client, request, response).await,
             Api::ListOffsets => offsets::list(self, client, request, response).await,
@@ -277,8 +280,8 @@ impl Call {
             Api::CreatePartitions => partitions::create(client, request, response).await,
             Api::DeleteRecords => records::delete(client, request, response).await,
             Api::DescribeConfigs => configs::describe(self, client, request, response).await,
-            Api::AlterConfigs => configs::replace(client, request, response).await,
-            Api::IncrementalAlterConfigs => configs::alter(client, request, response).await,
+            Api::AlterConfigs => configs::replace(self, client, request, response).await,
+            Api::IncrementalAlterConfigs => configs::alter(self, client, request, response).await,
             Api::DescribeLogDirs => log_dirs::describe(self, client, request, response).await,
             Api::AlterReplicaLogDirs => log_dirs::alter(self, client, request, response).await,
             Api::DescribeCluster => cluster::describe(self, client, request, response).await,

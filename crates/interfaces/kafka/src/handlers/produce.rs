@@ -8,11 +8,14 @@ use flotilla_client::{
     ApiError, ClientError, ErrorCode, ErrorReason, Offset, PartitionIndex, Timestamp, TopicName,
 };
 use flotilla_ingress::told_errors;
+use flotilla_local::AclTarget;
 use flotilla_local::{
     Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, PendingAppend,
 };
+use flotilla_types::kafka_acl::{AclOperation, AclPurpose};
 use tokio::time::Instant;
 
+use super::acl_checks;
 use super::response_error::ResponseError;
 use super::topic_key::{Partitions, TopicKey};
 use super::transactions::to_stored;
@@ -134,8 +137,20 @@ pub(super) async fn send(
     let can_retry = acks != 0 && batches.clone().all(is_idempotent);
     call.session.throttle.on_produce(acks);
     let over_quota = await_turn(call, bytes, can_retry.then_some(timeout)).await?;
+    let refusal = match &transaction {
+        Some(transaction) if batches.clone().any(is_transactional) => acl_checks::require(
+            call,
+            AclOperation::Write,
+            AclTarget::TransactionalId(&transaction.id),
+        )
+        .err()
+        .or(over_quota),
+        _ => over_quota,
+    };
     let request_error = match acks {
-        -1..=1 => (over_quota.as_ref()).map(|error| (error.code, error.message.as_str())),
+        -1..=1 => refusal
+            .as_ref()
+            .map(|error| (error.code, error.message.as_str())),
         _ => Some((
             KafkaError::INVALID_REQUIRED_ACKS,
             "acks must be 0, 1 or all",
@@ -148,6 +163,10 @@ pub(super) async fn send(
         is_transactional: transaction.is_some(),
         topics,
     })
+}
+
+fn is_transactional(batch: &Bytes) -> bool {
+    BatchFormat::peek(batch).is_some_and(BatchFormat::is_transactional)
 }
 
 /// In Kafka, the timeout is the time to wait for followers, so clients that do not ask for that may send any value.
@@ -170,12 +189,15 @@ async fn append_all(
 ) -> Partitions<SentBatch> {
     let caller = call.session.caller().await;
     let caller = caller.map_err(|error| refused(error).code);
+    let client = caller
+        .as_ref()
+        .map(|caller| call.session.client_of(caller, AclPurpose::Plain));
     let mut appends = Vec::new();
     let mut sent = Vec::with_capacity(topics.len());
     for (topic, batches) in topics {
-        let name = match &caller {
-            Ok(caller) => topic.name(call, &caller.client, KafkaError::of).await,
-            Err(error) => Err(*error),
+        let name = match &client {
+            Ok(client) => topic.name(call, client, KafkaError::of).await,
+            Err(error) => Err(**error),
         };
         let (mut order, now) = (call.session.produce_order.lock(), Instant::now());
         let mut partitions = Vec::with_capacity(batches.len());

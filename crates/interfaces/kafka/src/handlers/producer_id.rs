@@ -4,7 +4,10 @@ use flotilla_client::Client;
 use flotilla_client::internal::kafka_transactions::{
     InitTransactionsRequest, KafkaTransactions, TransactionProducer,
 };
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 
+use super::acl_checks;
 use super::transactions::{call_error, refusal_error, to_stored, write_producer};
 use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
@@ -29,7 +32,7 @@ pub(super) async fn handle(
         _ => NONE,
     };
     let producer = match transactional_id {
-        None => allocate(client).await,
+        None => allocate(call, client).await,
         Some(_) if (id, epoch) != NONE && (id < 0 || epoch < 0) => Err(KafkaError::INVALID_REQUEST),
         Some(transactional_id) => {
             let wanted = InitTransactionsRequest {
@@ -51,7 +54,11 @@ pub(super) async fn handle(
 }
 
 /// Without a transactional id, a producer always gets a new id.
-async fn allocate(client: &Client) -> Result<TransactionProducer, KafkaError> {
+async fn allocate(call: &Call, client: &Client) -> Result<TransactionProducer, KafkaError> {
+    if acl_checks::require(call, AclOperation::Write, AclTarget::AnyTopic).is_err() {
+        acl_checks::require(call, AclOperation::IdempotentWrite, AclTarget::Cluster)
+            .map_err(|error| error.code)?;
+    }
     let allocated = client.allocate_producer_id().await;
     let (id, epoch) = allocated.map_err(|error| match KafkaError::of(&error) {
         // Clients try again after it.

@@ -2,9 +2,12 @@
 
 use flotilla_client::admin::{Quota, QuotaOptions};
 use flotilla_client::{Client, ClientError, ErrorCode};
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 
-use super::Handled;
+use super::acl_checks;
 use super::response_error::{ResponseError, write_error};
+use super::{Call, Handled};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
@@ -23,13 +26,14 @@ type Component = (String, i8, Option<String>);
 type Entry = (Vec<EntityPart>, Vec<(String, Option<f64>)>);
 
 pub(super) async fn describe(
+    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
     let filter = request
         .structures(|request| Ok((request.string()?, request.i8()?, request.nullable_string()?)))?;
-    let found = find(client, &filter, request.bool()?).await;
+    let found = find(call, client, &filter, request.bool()?).await;
     response.throttle_time();
     write_error(response, found.as_ref().err());
     response.array(found.unwrap_or_default(), |response, quota| {
@@ -72,10 +76,12 @@ pub(super) async fn alter(client: &Client, request: &mut Reader, response: &mut 
 
 /// A strict filter finds only entities that have no other parts than it has.
 async fn find(
+    call: &Call,
     client: &Client,
     filter: &[Component],
     is_strict: bool,
 ) -> Result<Vec<Quota>, ResponseError> {
+    acl_checks::require(call, AclOperation::DescribeConfigs, AclTarget::Cluster)?;
     let wanted = match filter {
         _ if filter.iter().any(|(kind, ..)| kind != USER) => return Ok(Vec::new()),
         [] if is_strict => return Ok(Vec::new()),

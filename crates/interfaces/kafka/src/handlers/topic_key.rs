@@ -3,6 +3,7 @@
 use flotilla_client::{Client, ClientError, TopicName};
 
 use super::Call;
+use super::acl_checks;
 use crate::codec::apis::VersionedField;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
@@ -55,7 +56,7 @@ impl TopicKey {
                 TopicName::parse(name).map_err(|_| KafkaError::UNKNOWN_TOPIC_OR_PARTITION)
             }
             Self::Id(id) => {
-                let name = call.session.topic_names.name_of(client, *id).await;
+                let name = acl_checks::topic_name(call, client, *id).await;
                 name.map_err(|error| translate(&error))?
                     .ok_or(KafkaError::UNKNOWN_TOPIC_ID)
             }

@@ -1,10 +1,13 @@
 //! CreateTopics and DeleteTopics.
 
 use flotilla_client::admin::TopicDescription;
-use flotilla_client::{Client, NewTopic, NodeId, TopicName};
+use flotilla_client::{Client, ErrorCode, NewTopic, NodeId, TopicName};
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use futures::FutureExt;
 
+use super::acl_checks;
 use super::configs::{Defaults, Operations, read_settings, write_setting};
 use super::each_topic::change_all;
 use super::response_error::{ResponseError, code_of, parse_name, write_error};
@@ -81,6 +84,17 @@ pub(super) async fn create(
         } else {
             response.i16(code_of(&outcome));
         }
+        if call.version >= 5
+            && outcome.is_ok()
+            && acl_checks::require(
+                call,
+                AclOperation::DescribeConfigs,
+                AclTarget::Topic(&wanted.name),
+            )
+            .is_err()
+        {
+            return write_hidden_settings(response);
+        }
         if call.version >= 5 {
             response.i32(topic.map_or(DEFAULT, |topic| topic.partitions.len() as i32));
             response.i16(topic.map_or(-1, |topic| topic.replication_factor as i16));
@@ -95,6 +109,14 @@ pub(super) async fn create(
     });
     response.end();
     Ok(())
+}
+
+/// The end of the result for a topic whose creator may not read its settings.
+fn write_hidden_settings(response: &mut Writer) {
+    response.i32(DEFAULT);
+    response.i16(-1);
+    response.empty_array();
+    response.end_with_tags(&[|field| field.i16(KafkaError::TOPIC_AUTHORIZATION_FAILED.0)]);
 }
 
 fn read_wanted(request: &mut Reader) -> Read<Wanted> {
@@ -255,7 +277,7 @@ async fn delete_one(
     }
     let name = match name {
         Some(name) => TopicName::parse(name).ok(),
-        None => call.session.topic_names.name_of(client, id).await?,
+        None => acl_checks::topic_name(call, client, id).await?,
     };
     let unknown = || {
         let error = if id == 0 {
@@ -266,6 +288,19 @@ async fn delete_one(
         ResponseError::new(error, "there is no such topic")
     };
     let name = name.ok_or_else(unknown)?;
+    let topic = AclTarget::Topic(name.as_str());
+    if id != 0 {
+        // The name comes from a cache, and may belong to a new topic by now.
+        match client.admin().describe_topic(&name).await {
+            Ok(present) if to_uuid(present.id) == id => {}
+            Err(error) if error.code() != ErrorCode::UnknownTopic => return Err(error.into()),
+            _ => return Err(unknown()),
+        }
+    } else if acl_checks::allow(call, AclOperation::Delete, topic)
+        && !acl_checks::allow(call, AclOperation::Delete, AclTarget::Cluster)
+    {
+        acl_checks::require(call, AclOperation::Describe, topic)?;
+    }
     client.admin().delete_topic(&name).await?;
     Ok(name)
 }

@@ -1,10 +1,12 @@
-//! Access rules in the form of Kafka's ACLs. An ACL that rules cannot express is refused.
+//! ACLs and filters in Kafka's requests, and their translation to access rules. An ACL that rules cannot express is refused, unless
+//! it is stored as it was written.
 
 use std::collections::HashSet;
 
 use flotilla_client::internal::group_names::{escape, stored_id, unescape};
+use flotilla_types::kafka_acl::{self, AclFields, CLUSTER_NAME};
 
-use super::acl_user::{UserError, listed_user, principal_of, rule_principals};
+use super::acl_user::{UserError, has_rule_principal, listed_user, principal_of, rule_principals};
 
 /// In a filter: any value.
 const ANY: i8 = 1;
@@ -13,7 +15,7 @@ const TOPIC: i8 = 2;
 const GROUP: i8 = 3;
 const CLUSTER: i8 = 4;
 const TRANSACTIONAL_ID: i8 = 5;
-const CLUSTER_NAME: &str = "kafka-cluster";
+
 /// Pattern types. A filter with `MATCH` finds all ACLs that apply to a name.
 const MATCH: i8 = 2;
 pub(crate) const LITERAL: i8 = 3;
@@ -49,8 +51,10 @@ pub(crate) struct Acl {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AclError {
     #[error(transparent)]
+    Invalid(#[from] kafka_acl::AclError),
+    #[error(transparent)]
     User(#[from] UserError),
-    #[error("{0}")]
+    #[error("{0}. With auth.kafka_acls=on, the nodes accept all of Kafka's ACLs")]
     Unsupported(&'static str),
 }
 
@@ -88,6 +92,41 @@ impl Acl {
             operation: ACTIONS.iter().find(|(_, ours)| *ours == action)?.0,
             permission,
         })
+    }
+
+    pub(crate) fn from_stored(acl: &kafka_acl::Acl) -> Self {
+        let fields = acl.fields();
+        Self {
+            resource_type: fields.resource_type,
+            name: Some(fields.name.to_owned()),
+            pattern_type: fields.pattern_type,
+            principal: Some(fields.principal.to_owned()),
+            host: Some(fields.host.to_owned()),
+            operation: fields.operation,
+            permission: fields.permission,
+        }
+    }
+
+    pub(crate) const fn is_denial(&self) -> bool {
+        self.permission == DENY
+    }
+
+    /// The ACL as it was written. One for `User:token:shop` and the like is still translated, because it would apply to nobody.
+    pub(crate) fn to_stored(&self) -> Result<Vec<String>, AclError> {
+        let principal = self.principal.as_deref().unwrap_or_default();
+        if has_rule_principal(principal) {
+            return self.to_rules();
+        }
+        let acl = kafka_acl::Acl::new(AclFields {
+            resource_type: self.resource_type,
+            name: self.name.as_deref().unwrap_or_default(),
+            pattern_type: self.pattern_type,
+            principal,
+            host: self.host.as_deref().unwrap_or_default(),
+            operation: self.operation,
+            permission: self.permission,
+        })?;
+        Ok(vec![acl.to_string()])
     }
 
     /// The rules that together express this ACL.
@@ -140,6 +179,20 @@ impl Acl {
         }
     }
 
+    /// Whether this filter finds an ACL that was translated. It must be found as it was written, although the rules do not keep the
+    /// name of the cluster or the notation of the user.
+    pub(crate) fn finds_translated(&self, acl: &Self) -> bool {
+        let principal = |acl: &Self| acl.principal.as_deref().and_then(principal_of);
+        let mut filter = self.clone();
+        if self.resource_type == CLUSTER {
+            filter.name = None;
+        }
+        if principal(self) == principal(acl) {
+            filter.principal = None;
+        }
+        filter.finds(acl)
+    }
+
     /// Whether this filter finds an ACL.
     pub(crate) fn finds(&self, acl: &Self) -> bool {
         let is_code = |wanted: i8, code: i8| wanted == ANY || wanted == code;
@@ -147,17 +200,14 @@ impl Acl {
             |wanted: &Option<String>, text: &Option<String>| wanted.is_none() || wanted == text;
         let pattern = acl.name.as_deref().unwrap_or_default();
         let is_resource = match (self.pattern_type, &self.name) {
-            // The cluster is accepted under any name, so it must be found under that name.
-            (ANY | MATCH | LITERAL, _) if self.resource_type == CLUSTER => true,
             (MATCH, None) => true,
             (MATCH, Some(name)) if acl.pattern_type == PREFIXED => name.starts_with(pattern),
             (MATCH, Some(name)) => pattern == name || pattern == "*",
             (wanted, name) => is_code(wanted, acl.pattern_type) && is_text(name, &acl.name),
         };
-        let principal = |acl: &Self| acl.principal.as_deref().and_then(principal_of);
         is_resource
             && is_code(self.resource_type, acl.resource_type)
-            && (self.principal.is_none() || principal(self) == principal(acl))
+            && is_text(&self.principal, &acl.principal)
             && is_text(&self.host, &acl.host)
             && is_code(self.operation, acl.operation)
             && is_code(self.permission, acl.permission)
@@ -196,7 +246,7 @@ mod tests {
             written.name = Some(name.to_owned());
             let listed = acl_of(&written.to_rules().unwrap()[0]);
             assert_eq!(listed.pattern_type, LITERAL);
-            assert!(written.finds(&listed), "{listed:?}");
+            assert!(written.finds_translated(&listed), "{listed:?}");
         }
     }
 
@@ -224,10 +274,10 @@ mod tests {
     fn only_a_matching_filter_finds_prefixes_of_its_name() {
         let prefix = acl_of("key:billing consume topic:ord*");
         let mut filter = acl_of("key:billing consume topic:orders");
-        assert!(!filter.finds(&prefix));
+        assert!(!filter.finds_translated(&prefix));
         filter.pattern_type = MATCH;
-        assert!(filter.finds(&prefix));
+        assert!(filter.finds_translated(&prefix));
         filter.principal = Some("billing".to_owned());
-        assert!(!filter.finds(&prefix));
+        assert!(!filter.finds_translated(&prefix));
     }
 }

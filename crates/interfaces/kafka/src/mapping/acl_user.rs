@@ -28,7 +28,7 @@ pub(crate) enum UserError {
     )]
     Notation,
     #[error(
-        "a certificate with a space in its common name cannot authenticate: issue one without spaces"
+        "a certificate with a space in its common name cannot authenticate: issue one without spaces, or set auth.kafka_acls=on"
     )]
     SpaceInCommonName,
     #[error(
@@ -107,10 +107,18 @@ pub(super) fn user_of(principal: &str) -> String {
     format!("{USER_PREFIX}{name}")
 }
 
+/// Whether `User:` is followed by a principal as rules write it.
+pub(super) fn has_rule_principal(user: &str) -> bool {
+    user.strip_prefix(USER_PREFIX).is_some_and(has_kind)
+}
+
+fn has_kind(name: &str) -> bool {
+    RULE_PREFIXES.iter().any(|kind| name.starts_with(kind))
+}
+
 /// Whether this is the name of a user, and not a principal as rules write it.
 fn is_plain_name(name: &str) -> bool {
-    let has_kind = RULE_PREFIXES.iter().any(|kind| name.starts_with(kind));
-    !has_kind && name != "*" && name != "ANONYMOUS"
+    !has_kind(name) && name != "*" && name != "ANONYMOUS"
 }
 
 fn kafka_user_in(principal: &str) -> Option<String> {

@@ -1,5 +1,6 @@
 //! The state of one connection: who the client is, and its access to the node.
 
+mod caller;
 pub(crate) mod departures;
 pub(crate) mod fetches;
 mod login;
@@ -20,17 +21,17 @@ use std::time::Duration;
 
 use flotilla_client::internal::kafka_transactions::{CheckSupportRequest, KafkaTransactions};
 use flotilla_client::{ApiError, Client, ClientError, ErrorCode, Principal};
-use flotilla_ingress::{
-    Allowance, AuthenticationError, CallerClient, Callers, OwnedCredentials, ScramKey,
-};
-use flotilla_local::{KafkaAddresses, LocalBroker};
+use flotilla_ingress::{Allowance, AuthenticationError, Callers, OwnedCredentials, ScramKey};
+use flotilla_local::{AclDecision, AclTarget, KafkaAddresses, LocalBroker};
 use flotilla_net::{Conditions, RemoteCertificate};
 use flotilla_types::Timestamp;
+use flotilla_types::kafka_acl::{AclOperation, AclPurpose};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::KafkaConfig;
+use crate::session::caller::Caller;
 use crate::session::departures::{DEPARTURE_INTERVAL, Departures};
 use crate::session::fetches::Fetches;
 use crate::session::login::Login;
@@ -52,6 +53,8 @@ pub(crate) struct Session {
     pub(crate) config: Arc<KafkaConfig>,
     pub(crate) local: Arc<dyn LocalBroker>,
     pub(crate) topic_names: TopicNames,
+    /// The names of all topics, which the connections of a port share.
+    pub(crate) all_topic_names: Arc<TopicNames>,
     pub(crate) recoveries: KnownRecoveries,
     pub(crate) fetches: Fetches,
     pub(crate) shares: Shares,
@@ -79,14 +82,14 @@ pub(crate) struct Session {
 #[derive(Clone)]
 pub(crate) enum Credentials {
     Presented(OwnedCredentials),
-    /// The name of an API key, and the key that the client has proved to have with SCRAM.
+    /// The name of an API key or a user, and the part of its key that the client has proved with SCRAM or a password.
     Proven(Arc<str>, ScramKey),
 }
 
 struct State {
     credentials: Credentials,
     expected: Expected,
-    caller: Option<(Instant, Arc<CallerClient>)>,
+    caller: Option<(Instant, Arc<Caller>)>,
     login: Option<Login>,
 }
 
@@ -163,6 +166,7 @@ impl Session {
             conditions: Conditions::default(),
             local,
             topic_names: TopicNames::default(),
+            all_topic_names: Arc::default(),
             recoveries: KnownRecoveries::default(),
             fetches: Fetches::default(),
             shares: Shares::default(),
@@ -190,8 +194,25 @@ impl Session {
     }
 
     /// The client that acts on behalf of the caller.
-    pub(crate) async fn client(&self) -> Result<Client, ClientError> {
-        Ok(self.caller().await?.client.clone())
+    pub(crate) async fn client(&self, purpose: AclPurpose) -> Result<Client, ClientError> {
+        Ok(self.client_of(&*self.caller().await?, purpose))
+    }
+
+    pub(crate) fn client_of(&self, caller: &Caller, purpose: AclPurpose) -> Client {
+        if self.local.uses_acls() {
+            caller.client_for(purpose)
+        } else {
+            caller.shared_client()
+        }
+    }
+
+    /// For the caller that [`Self::client`] has last authenticated.
+    pub(crate) fn check_acls(&self, operation: AclOperation, target: AclTarget<'_>) -> AclDecision {
+        let caller = self.state.lock().caller.clone();
+        match caller {
+            Some((_, caller)) => self.local.check_acls(&caller.principal, operation, target),
+            None => AclDecision::LeftToRules,
+        }
     }
 
     /// The client with full access. It is only for facts that a request needs after the caller's right to that request was checked.
@@ -201,7 +222,7 @@ impl Session {
     }
 
     /// The caller, whose credentials were checked a moment ago.
-    pub(crate) async fn caller(&self) -> Result<Arc<CallerClient>, ClientError> {
+    pub(crate) async fn caller(&self) -> Result<Arc<Caller>, ClientError> {
         let credentials = {
             let state = self.state.lock();
             if let Some((checked_at, caller)) = &state.caller
@@ -315,12 +336,16 @@ impl Session {
                 .is_some_and(Login::has_ended)
     }
 
-    async fn identify(&self, credentials: &Credentials) -> Result<Arc<CallerClient>, ClientError> {
+    async fn identify(&self, credentials: &Credentials) -> Result<Arc<Caller>, ClientError> {
         let entered = match credentials {
             Credentials::Presented(presented) => self.callers.enter(presented.borrowed()).await,
             Credentials::Proven(name, key) => self.callers.enter_proven(name, key),
         };
-        entered.map_err(to_client_error)
+        let entered = entered.map_err(to_client_error)?;
+        Ok(match &self.state.lock().caller {
+            Some((_, known)) if known.principal == entered.principal => Arc::clone(known),
+            _ => Arc::new(Caller::new(entered, self.address.ip())),
+        })
     }
 }
 

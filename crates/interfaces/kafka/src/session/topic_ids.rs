@@ -38,7 +38,7 @@ pub(crate) const fn from_uuid(uuid: u128) -> Option<TopicId> {
     }
 }
 
-/// The names of topics, as far as the caller may see them.
+/// The names of topics, as far as one client may see them.
 #[derive(Debug, Default)]
 pub(crate) struct TopicNames {
     known: Mutex<Option<(Instant, HashMap<TopicId, TopicName>)>>,

@@ -219,7 +219,7 @@ impl TextBackend for MemoryBroker {
         None
     }
 
-    async fn authenticate(&self, token: String) -> Result<Caller, TextError> {
+    async fn authenticate(&self, _: &Caller, token: String) -> Result<Caller, TextError> {
         match token.as_str() {
             TOKEN => Ok(Some("alice")),
             // A careless message, to see that it stays inside.

@@ -2,7 +2,7 @@
 
 use flotilla_types::{Principal, PrincipalKind};
 
-use super::{AccessAction, AccessRule, AccessRules, Resource};
+use super::{AccessAction, AccessRule, AccessRules, AclVerdict, NativeRule, Resource};
 use crate::limits::NEAREST_ACCESS_RULES_MAX;
 
 /// The result of an access check, with its reason.
@@ -22,7 +22,7 @@ pub enum Explanation<'a> {
 /// A rule that would allow the action if one of its words were different.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NearRule<'a> {
-    pub rule: &'a AccessRule,
+    pub rule: &'a NativeRule,
     pub miss: Miss,
 }
 
@@ -59,12 +59,16 @@ impl AccessRules {
         if let Some(rule) = self.denial(principal, action, resource) {
             return Explanation::Forbidden(rule);
         }
-        let mut rules = self.iter();
-        if let Some(rule) = rules.find(|rule| rule.allows(principal, action, resource)) {
+        if let AclVerdict::Allowed(rule) = self.acls().check(principal, action, resource) {
+            return Explanation::Allowed(rule);
+        }
+        let allows = |rule: &NativeRule| rule.allows(principal, action, resource);
+        if let Some(rule) = self.iter().find(|rule| rule.native().is_some_and(allows)) {
             return Explanation::Allowed(rule);
         }
         let near = |rule| miss_of(rule, principal, action, resource);
         let near = self.iter().filter_map(|rule| {
+            let rule = rule.native()?;
             let miss = near(rule)?;
             Some(NearRule { rule, miss })
         });
@@ -77,7 +81,7 @@ impl AccessRules {
 
 /// The word for which a rule does not allow the action, if it is only one.
 fn miss_of(
-    rule: &AccessRule,
+    rule: &NativeRule,
     principal: &Principal,
     action: AccessAction,
     resource: Resource<'_>,

@@ -6,8 +6,8 @@ use flotilla_types::{Principal, PrincipalKind};
 use proptest::prelude::*;
 
 use super::{
-    AccessAction, AccessRule, AccessRules, NamePattern, PrincipalPattern, Resource, ResourceKind,
-    ResourcePattern,
+    AccessAction, AccessRule, AccessRules, NamePattern, NativeRule, PrincipalPattern, Resource,
+    ResourceKind, ResourcePattern,
 };
 
 /// A piece of a name pattern, as it is generated.
@@ -113,7 +113,7 @@ fn rule() -> impl Strategy<Value = AccessRule> {
             };
             let principal = PrincipalPattern::parse(&principal).unwrap();
             let resource = ResourcePattern::parse(&resource).unwrap();
-            AccessRule::new(principal, action, resource).unwrap()
+            AccessRule::Native(NativeRule::new(principal, action, resource).unwrap())
         })
 }
 
@@ -222,7 +222,7 @@ proptest! {
         for (principal, action, kind, name) in requests {
             let resource = Resource::new(kind, &name);
             let is_allowed = principal.kind() == PrincipalKind::Node
-                || expected.iter().any(|rule| rule.allows(&principal, action, resource));
+                || expected.iter().any(|rule| rule.native().unwrap().allows(&principal, action, resource));
             prop_assert_eq!(rules.allows(&principal, action, resource), is_allowed);
             let explanation = rules.explain(&principal, action, resource);
             prop_assert_eq!(explanation.is_allowed(), is_allowed);

@@ -1,6 +1,7 @@
 //! Errors in the text of an access rule, with advice on how to correct it.
 
 use flotilla_types::PrincipalError;
+use flotilla_types::kafka_acl::AclError;
 use flotilla_types::limits::PRINCIPAL_CLAIM_BYTES_MAX;
 
 use super::{AccessAction, ResourceKind};
@@ -8,6 +9,8 @@ use crate::limits::ACCESS_RULE_BYTES_MAX;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AccessRuleError {
+    #[error(transparent)]
+    Acl(#[from] AclError),
     #[error("the access rule has {bytes} bytes; the maximum is {ACCESS_RULE_BYTES_MAX}")]
     TooLong { bytes: usize },
     #[error(

@@ -22,7 +22,10 @@ fn token(name: &str, claims: &[(&str, &str)]) -> Principal {
 /// Whether the rule's resource stands for the topic when the principal asks.
 fn matches(pattern: &str, topic: &str, principal: &Principal) -> bool {
     let rule = rule(&format!("* publish topic:{pattern}"));
-    rule.resource().matches(Resource::Topic(topic), principal)
+    rule.native()
+        .unwrap()
+        .resource()
+        .matches(Resource::Topic(topic), principal)
 }
 
 #[test]

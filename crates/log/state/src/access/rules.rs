@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flotilla_types::{Principal, PrincipalKind, kafka_user};
 
 use super::principal_pattern::Subject;
-use super::{AccessAction, AccessRule, Resource, ResourceKind};
+use super::{AccessAction, AccessRule, AclVerdict, Acls, NativeRule, Resource, ResourceKind};
 
 /// A sorted set of rules. An empty set allows nothing.
 #[derive(Clone, Default)]
@@ -17,6 +17,8 @@ pub struct AccessRules {
     index: Index,
     /// Derived from the `rules` that deny. `None` if there are none, so that their check costs nothing.
     denials: Option<Index>,
+    /// Derived from the `rules` that are ACLs. The other two indexes do not have them.
+    acls: Acls,
 }
 
 /// The rules by principal. A request checks only the rules that may apply to its principal.
@@ -45,6 +47,10 @@ impl AccessRules {
         self.rules.iter().map(|rule| &**rule)
     }
 
+    pub const fn acls(&self) -> &Acls {
+        &self.acls
+    }
+
     pub fn len(&self) -> usize {
         self.rules.len()
     }
@@ -67,11 +73,16 @@ impl AccessRules {
         if principal.kind() == PrincipalKind::Node {
             return true;
         }
-        let allows = |rule: &AccessRule| rule.allows(principal, action, resource);
-        self.index
-            .about(principal)
-            .any(|granted| granted.about(resource).any(allows))
-            && self.denial(principal, action, resource).is_none()
+        let is_allowed = match self.acls.check(principal, action, resource) {
+            AclVerdict::Allowed(_) => true,
+            AclVerdict::Denied(_) => false,
+            AclVerdict::NoMatch => self
+                .index
+                .about(principal)
+                .flat_map(|granted| granted.about(resource))
+                .any(|(_, rule)| rule.allows(principal, action, resource)),
+        };
+        is_allowed && self.native_denial(principal, action, resource).is_none()
     }
 
     /// A rule that denies the action. No rule applies to nodes.
@@ -81,13 +92,29 @@ impl AccessRules {
         action: AccessAction,
         resource: Resource<'_>,
     ) -> Option<&AccessRule> {
-        let denials = self.denials.as_ref()?;
         if principal.kind() == PrincipalKind::Node {
             return None;
         }
+        match self.acls.check(principal, action, resource) {
+            AclVerdict::Denied(rule) => Some(rule),
+            AclVerdict::Allowed(_) | AclVerdict::NoMatch => {
+                self.native_denial(principal, action, resource)
+            }
+        }
+    }
+
+    fn native_denial(
+        &self,
+        principal: &Principal,
+        action: AccessAction,
+        resource: Resource<'_>,
+    ) -> Option<&AccessRule> {
+        let denials = self.denials.as_ref()?;
         for denied in denials.about(principal) {
             let mut rules = denied.about(resource);
-            if let Some(rule) = rules.find(|rule| rule.denies(principal, action, resource)) {
+            if let Some((rule, _)) =
+                rules.find(|(_, rule)| rule.denies(principal, action, resource))
+            {
                 return Some(rule);
             }
         }
@@ -102,11 +129,19 @@ impl AccessRules {
         action: AccessAction,
         prefix: &str,
     ) -> bool {
+        if action == AccessAction::Publish && self.acls.allow_writing_with_prefix(principal, prefix)
+        {
+            return true;
+        }
         self.index.about(principal).any(|granted| {
             let literal = granted.literal.get(&ResourceKind::Topic).into_iter();
             let literal = literal.flat_map(BTreeMap::values);
             let open = granted.open.get(&ResourceKind::Topic);
-            literal.chain(open).flatten().any(|rule| {
+            let mut rules = literal
+                .chain(open)
+                .flatten()
+                .filter_map(|rule| rule.native());
+            rules.any(|rule| {
                 rule.action().covers(action)
                     && rule.principal().matches(principal)
                     && rule.resource().matches_topic_with_prefix(prefix, principal)
@@ -122,6 +157,11 @@ impl AccessRules {
 
     /// Whether any rule that allows applies to the principal.
     pub fn mention(&self, principal: &Principal) -> bool {
+        self.mention_natively(principal) || self.acls.mention(principal)
+    }
+
+    /// The same without the ACLs.
+    pub fn mention_natively(&self, principal: &Principal) -> bool {
         let mut granted = self.index.about(principal);
         granted.any(|granted| !granted.literal.is_empty() || !granted.open.is_empty())
     }
@@ -131,7 +171,7 @@ impl AccessRules {
         let rule = Arc::new(rule);
         let is_new = self.rules.insert(rule.clone());
         if is_new {
-            self.add_to_index(rule);
+            self.add_to_index(&rule);
         }
         is_new
     }
@@ -146,41 +186,44 @@ impl AccessRules {
         if revoked > 0 {
             self.index = Index::default();
             self.denials = None;
+            self.acls = Acls::default();
             let remaining: Vec<_> = self.rules.iter().cloned().collect();
             for rule in remaining {
-                self.add_to_index(rule);
+                self.add_to_index(&rule);
             }
         }
         revoked
     }
 
-    fn add_to_index(&mut self, rule: Arc<AccessRule>) {
-        if !rule.is_denial() {
-            self.index.insert(rule);
-            return;
+    fn add_to_index(&mut self, stored: &Arc<AccessRule>) {
+        match &**stored {
+            AccessRule::Kafka(acl) => self.acls.insert(stored, acl),
+            AccessRule::Native(rule) if rule.is_denial() => {
+                let denials = self.denials.get_or_insert_default();
+                if rule.principal().0 == Subject::Proven {
+                    denials.anonymous.insert(stored, rule);
+                }
+                denials.insert(stored, rule);
+            }
+            AccessRule::Native(rule) => self.index.insert(stored, rule),
         }
-        let denials = self.denials.get_or_insert_default();
-        if rule.principal().0 == Subject::Proven {
-            denials.anonymous.insert(rule.clone());
-        }
-        denials.insert(rule);
     }
 }
 
 impl Index {
-    fn insert(&mut self, rule: Arc<AccessRule>) {
+    fn insert(&mut self, stored: &Arc<AccessRule>, rule: &NativeRule) {
         if let Some((kind, user)) = rule.principal().kafka_user() {
             if rule.is_denial() {
                 let names = self.names.entry(kind).or_default();
                 for name in kafka_user::common_names(&user).chain([user.to_string()]) {
-                    names.entry(name).or_default().insert(rule.clone());
+                    names.entry(name).or_default().insert(stored, rule);
                 }
             }
             let users = self.kafka_users.entry(kind).or_default();
             users
                 .entry(user.into_owned())
                 .or_default()
-                .insert(rule.clone());
+                .insert(stored, rule);
             return;
         }
         let granted = match &rule.principal().0 {
@@ -193,7 +236,7 @@ impl Index {
                 names.entry(name.clone()).or_default()
             }
         };
-        granted.insert(rule);
+        granted.insert(stored, rule);
     }
 
     fn about(&self, principal: &Principal) -> impl Iterator<Item = &Granted> {
@@ -217,7 +260,7 @@ impl Index {
 }
 
 impl Granted {
-    fn insert(&mut self, rule: Arc<AccessRule>) {
+    fn insert(&mut self, stored: &Arc<AccessRule>, rule: &NativeRule) {
         let kind = rule.resource().kind();
         let rules = match rule.resource().literal() {
             Some(name) => {
@@ -226,17 +269,17 @@ impl Granted {
             }
             None => self.open.entry(kind).or_default(),
         };
-        rules.push(rule);
+        rules.push(Arc::clone(stored));
     }
 
-    fn about(&self, resource: Resource<'_>) -> impl Iterator<Item = &AccessRule> {
+    fn about(&self, resource: Resource<'_>) -> impl Iterator<Item = (&AccessRule, &NativeRule)> {
         let literal = self
             .literal
             .get(&resource.kind())
             .and_then(|names| names.get(resource.name()));
         let open = self.open.get(&resource.kind());
         let rules = [literal, open].into_iter().flatten().flatten();
-        rules.map(|rule| &**rule)
+        rules.filter_map(|rule| Some((&**rule, rule.native()?)))
     }
 }
 

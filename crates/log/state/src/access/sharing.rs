@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use flotilla_types::Principal;
+use flotilla_types::kafka_acl::WILDCARD;
 
 use super::principal_pattern::Subject;
-use super::{AccessAction, AccessRule, AccessRules, Resource, ResourceKind};
+use super::{AccessAction, AccessRule, AccessRules, Resource, ResourceKind, acl_table};
 
 /// The rules that allow something, from the view of one principal.
 pub struct Sharing<'a> {
@@ -23,8 +24,14 @@ impl<'a> Sharing<'a> {
             open: Vec::new(),
         };
         for rule in rules.iter().filter(|rule| !rule.is_denial()) {
-            let kind = rule.resource().kind();
-            match rule.resource().literal() {
+            let Some(kind) = rule.resource_kind() else {
+                continue;
+            };
+            let literal = match rule {
+                AccessRule::Native(rule) => rule.resource().literal(),
+                AccessRule::Kafka(acl) => acl.is_for_one_name().then(|| acl.name()),
+            };
+            match literal {
                 Some(name) => sharing.literal.entry((kind, name)).or_default().push(rule),
                 None => sharing.open.push(rule),
             }
@@ -49,10 +56,11 @@ impl<'a> Sharing<'a> {
             .chain(&self.open)
             .copied()
             .collect();
-        rules.retain(|rule| {
-            rule.action().covers(action) && rule.resource().matches(resource, self.principal)
-        });
-        let is_narrow = |rule: &AccessRule| !rule.resource().matches_everything();
+        rules.retain(|rule| self.is_about(rule, action, resource));
+        let is_narrow = |rule: &AccessRule| match rule {
+            AccessRule::Native(rule) => !rule.resource().matches_everything(),
+            AccessRule::Kafka(acl) => !acl.is_for_all_names(),
+        };
         let is_assigned = is_owner
             || rules
                 .iter()
@@ -62,7 +70,27 @@ impl<'a> Sharing<'a> {
         rules
     }
 
+    fn is_about(&self, rule: &AccessRule, action: AccessAction, resource: Resource<'_>) -> bool {
+        match rule {
+            AccessRule::Native(rule) => {
+                rule.action().covers(action) && rule.resource().matches(resource, self.principal)
+            }
+            AccessRule::Kafka(acl) => {
+                let mut operations = acl_table::usual(action).on_resource.iter();
+                rule.resource_kind() == Some(resource.kind())
+                    && acl.matches_name(resource.name())
+                    && operations.any(|operation| acl.covers(*operation))
+            }
+        }
+    }
+
     fn is_for_others(&self, rule: &AccessRule) -> bool {
+        let rule = match rule {
+            AccessRule::Native(rule) => rule,
+            AccessRule::Kafka(acl) => {
+                return acl.user() == Some(WILDCARD) || !rule.applies_to(self.principal);
+            }
+        };
         // Such a rule gives each caller resources of its own.
         if rule.resource().depends_on_caller() {
             return false;

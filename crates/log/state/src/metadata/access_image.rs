@@ -121,7 +121,7 @@ pub(super) fn read_rules(
 }
 
 pub(super) fn read_key_name(what: &'static str, text: &str) -> Result<KeyName, DecodeError> {
-    KeyName::parse(text).map_err(|_| contradiction(what, "invalid key name"))
+    KeyName::parse_user(text).map_err(|_| contradiction(what, "invalid key name"))
 }
 
 pub(super) fn contradiction(what: &'static str, contradiction: &'static str) -> DecodeError {

@@ -173,7 +173,16 @@ impl MetadataState {
         let mut rules = self.access_rules.iter();
         self.subjects.revision() > 0
             || self.topics().any(|topic| topic.validation.is_on())
-            || rules.any(|rule| rule.resource().kind() == ResourceKind::Subject)
+            || rules.any(|rule| rule.resource_kind() == Some(ResourceKind::Subject))
+    }
+
+    /// Whether it has ACLs of Kafka or names of users that need format level 4.
+    pub fn uses_kafka_security(&self) -> bool {
+        self.access_rules.iter().any(|rule| rule.acl().is_some())
+            || self
+                .access_keys
+                .iter()
+                .any(|key| key.name.is_only_for_users())
     }
 
     /// Whether it has something of the registry that needs format level 4.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_client::admin::QuotaUpdate;
 use flotilla_client::{QuotaKind, QuotaLimits};
-use flotilla_types::KeyName;
+use flotilla_types::{KeyName, kafka_user};
 
 use crate::finding::{Finding, Level};
 use crate::source::Quota;
@@ -49,7 +49,11 @@ fn principal(quota: &Quota) -> Result<String, &'static str> {
     match user {
         None => Ok("*".to_owned()),
         Some("ANONYMOUS") => Ok("anonymous".to_owned()),
-        Some(name) if KeyName::parse(name).is_ok() => Ok(format!("key:{name}")),
+        Some(name)
+            if KeyName::parse_user(name).is_ok() && !kafka_user::is_distinguished_name(name) =>
+        {
+            Ok(format!("key:{name}"))
+        }
         Some(_) => Err(
             "no user can have this name here: set the quota of its certificate or token with `flotilla quota set`",
         ),

@@ -168,6 +168,7 @@ pub(crate) struct WrittenAuth {
     pub(super) audience: String,
     pub(super) publish_scope: String,
     anonymous: bool,
+    kafka_acls: bool,
     administrators: String,
     bootstrap_key_file: Option<PathBuf>,
 }
@@ -190,6 +191,7 @@ impl WrittenAuth {
                 publish_scope,
             ),
             anonymous: checked.get(&settings::AUTH_ANONYMOUS),
+            kafka_acls: checked.get(&settings::AUTH_KAFKA_ACLS),
             administrators: checked.get(&settings::AUTH_ADMINISTRATORS),
             bootstrap_key_file: checked.get(&settings::AUTH_BOOTSTRAP_KEY_FILE),
         }
@@ -225,6 +227,7 @@ impl WrittenAuth {
             issuers,
             publish_scope: (scope != OFF).then_some(scope),
             anonymous: self.anonymous,
+            kafka_acls: self.kafka_acls,
             administrators,
             bootstrap_key,
         }))

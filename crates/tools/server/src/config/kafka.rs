@@ -21,6 +21,8 @@ pub(crate) struct KafkaPort {
     pub(crate) advertised: HostPort,
     /// The same for the clients of `listen.kafka_external`.
     pub(crate) advertised_external: HostPort,
+    /// Whether `listen.kafka_external` uses TLS if the node has certificates.
+    pub(crate) has_external_tls: bool,
 }
 
 impl KafkaPort {
@@ -57,6 +59,7 @@ impl KafkaPort {
             config: KafkaConfig {
                 connections_max: memory.connections(usual.connections_max),
                 creates_topics: checked.get(&settings::KAFKA_CREATE_TOPICS),
+                keeps_acls: checked.get(&settings::AUTH_KAFKA_ACLS),
                 creates_queues: checked.get(&settings::KAFKA_CREATE_QUEUES),
                 default_partitions: checked.get(&settings::KAFKA_DEFAULT_PARTITIONS) as u32,
                 transaction_timeout_max: duration(
@@ -70,6 +73,7 @@ impl KafkaPort {
                     .map(Duration::from_millis),
                 ..usual
             },
+            has_external_tls: checked.get(&settings::KAFKA_EXTERNAL_TLS),
             advertised: main?,
             advertised_external: external?,
         })

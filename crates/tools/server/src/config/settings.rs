@@ -342,6 +342,10 @@ settings! {
     AUTH_ANONYMOUS: Switch = Switch, "auth.anonymous", default Some(&"off"),
         "Accepts callers without credentials, as the principal anonymous. This principal needs access rules like \
          any other. By default such callers are refused.";
+    AUTH_KAFKA_ACLS: Switch = Switch, "auth.kafka_acls", default Some(&"off"),
+        "Stores new ACLs of Kafka's clients as they were written, and evaluates them as Kafka does. User:NAME then covers \
+         passwords, API keys, tokens and certificates alike. While it is off, new ACLs are translated to access rules. \
+         Stored rules and ACLs keep their meaning in both cases.";
     AUTH_ADMINISTRATORS: Text = Text { what: "principals separated by commas, or \"off\"" },
         "auth.administrators", default Some(&"off"),
         "Principals with full access, for example token:ops,key:deploy. At least one administrator is needed to \
@@ -475,6 +479,9 @@ settings! {
         "Whether a topic is created when a Kafka client asks for it, unless the client turns this off.";
     KAFKA_DEFAULT_PARTITIONS: Number = Number::count(1, 4_096), "kafka.default_partitions", default Some(&"1"),
         "Number of partitions of a topic that a Kafka client creates without choosing one. Kafka calls it num.partitions.";
+    KAFKA_EXTERNAL_TLS: Switch = Switch, "kafka.external_tls", default Some(&"on"),
+        "Whether listen.kafka_external uses the certificates of the node, like all other ports. With off, its clients use \
+         PLAINTEXT or SASL_PLAINTEXT, and need no certificate. Their records, tokens and PLAIN passwords can then be read on the network.";
     KAFKA_REAUTHENTICATE_MS: NumberOrOff = NumberOrOff(Number::milliseconds(100, 24 * HOUR_MS)),
         "kafka.reauthenticate_ms", default Some(&"off"),
         "Time after which a Kafka client must repeat SASL. Otherwise its connection is closed at the next request.";

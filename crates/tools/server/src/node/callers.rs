@@ -1,5 +1,6 @@
 //! Connects the ports for HTTP, text and Kafka's clients to the broker in this process.
 
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -57,6 +58,12 @@ impl Authenticator for BrokerAuthenticator {
 
     fn time_left<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Option<Duration>> {
         async move { self.broker.get()?.time_left(token).await }.boxed()
+    }
+
+    fn has_rules_for(&self, address: IpAddr) -> bool {
+        self.broker
+            .get()
+            .is_some_and(|broker| broker.has_rules_for(address))
     }
 
     fn role_of(&self, caller: &Principal) -> Role {

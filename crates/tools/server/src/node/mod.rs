@@ -258,12 +258,13 @@ fn open_kafka_ports(
 ) -> Result<ShareDrain, NodeError> {
     let share_drain = ShareDrain::default();
     for (listener, port) in ports {
+        let has_tls = listener == KafkaListener::Main || config.kafka.has_external_tls;
+        let security = security(if has_tls { keyring } else { None }, PortKind::Text);
         let config = KafkaConfig {
             listener,
             ..config.kafka.config.clone()
         };
         let server = server_for(config).with_share_drain(share_drain.clone());
-        let security = security(keyring, PortKind::Text);
         tasks.spawn(essential(server.serve(
             port.listen()?,
             security,

@@ -27,7 +27,7 @@ impl Advertised {
         if config.listen.kafka.is_some() {
             hosts.push(config.kafka.advertised.host.clone());
         }
-        if config.listen.kafka_external.is_some() {
+        if config.listen.kafka_external.is_some() && config.kafka.has_external_tls {
             hosts.push(config.kafka.advertised_external.host.clone());
         }
         hosts.sort();

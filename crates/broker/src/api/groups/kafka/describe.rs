@@ -1,5 +1,7 @@
 //! Describes groups of all protocols in Kafka's terms.
 
+use std::collections::BTreeSet;
+
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::v1;
 use flotilla_state::access::Resource;
@@ -28,14 +30,25 @@ impl LedGroup<'_> {
             |group| {
                 let summary = summary(&self.id, group);
                 let members = group.members().iter();
+                let members: Vec<_> = members
+                    .map(|(id, member)| member_message(&metadata, group, id, member))
+                    .collect();
+                let assigned = members
+                    .iter()
+                    .flat_map(|member| member.partitions.iter().chain(&member.target));
+                let topics: BTreeSet<_> = assigned
+                    .map(|of| of.topic.clone())
+                    .filter(|topic| !topic.is_empty())
+                    .collect();
                 internal::KafkaGroup {
                     protocol: summary.protocol,
                     protocol_type: summary.protocol_type,
                     state: summary.state,
                     generation: summary.generation,
                     assignor: assignor(group).to_owned(),
+                    assigned_topics: Vec::from_iter(topics),
                     members: members
-                        .map(|(id, member)| member_message(&metadata, group, id, member))
+                        .into_iter()
                         .map(|member| self.without_hidden(member))
                         .collect(),
                     ..Default::default()

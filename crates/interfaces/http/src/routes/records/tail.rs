@@ -16,6 +16,7 @@ use flotilla_client::{
 use flotilla_ingress::{Callers, OwnedCredentials, Rate, Seat};
 use flotilla_net::ConnectionHandle;
 use flotilla_net::memory::{Lease, budget};
+use flotilla_types::kafka_acl::CallContext;
 use futures::{Stream, StreamExt, stream};
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
@@ -159,7 +160,9 @@ impl Tail {
         })?;
         let positions = begin(&caller.client, &topic, &query, headers).await?;
         Ok(Self {
-            client: caller.client.clone(),
+            client: caller.client_in(CallContext::of_other_interface(
+                credentials.certificate.address(),
+            )),
             topic,
             consumer: None,
             records: Default::default(),

@@ -1,11 +1,14 @@
 //! ListConfigResources: the things that have settings, as far as the caller may describe them.
 
 use flotilla_client::Client;
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 
 use super::group_settings::{self, GROUP};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
+use crate::handlers::acl_checks;
 use crate::handlers::cluster::Brokers;
 use crate::handlers::configs::{BROKER, TOPIC};
 use crate::handlers::repeats::distinct;
@@ -48,6 +51,7 @@ async fn find(
     client: &Client,
     kinds: Vec<i8>,
 ) -> Result<Vec<(String, i8)>, ResponseError> {
+    acl_checks::require(call, AclOperation::DescribeConfigs, AclTarget::Cluster)?;
     let mut resources = Vec::new();
     for kind in kinds {
         let names: Vec<String> = match kind {

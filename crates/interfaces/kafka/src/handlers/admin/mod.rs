@@ -36,7 +36,9 @@ pub(super) async fn handle(
         Api::AlterPartitionReassignments => {
             reassignments::alter(call, client, request, response).await
         }
-        Api::ListPartitionReassignments => reassignments::list(client, request, response).await,
+        Api::ListPartitionReassignments => {
+            reassignments::list(call, client, request, response).await
+        }
         Api::ElectLeaders => elections::elect(call, client, request, response).await,
         Api::DescribeQuorum => quorum::describe(call, client, request, response).await,
         Api::UpdateFeatures => features::update(call, client, request, response).await,

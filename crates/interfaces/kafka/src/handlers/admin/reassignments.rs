@@ -6,12 +6,15 @@ use flotilla_client::admin::{
     MoveSubject, PlacementMove, PlacementOptions, Reassignment, ReplicaGoal,
 };
 use flotilla_client::{Client, ClientError, ErrorCode, NodeId, PartitionName};
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 
 use super::placements::{Outcomes, Placements, write_outcomes};
 use super::{Deadline, require_alter_cluster};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
+use crate::handlers::acl_checks;
 use crate::handlers::cluster::number;
 use crate::handlers::response_error::{ResponseError, write_error};
 use crate::handlers::{Call, Handled};
@@ -53,14 +56,22 @@ pub(super) async fn alter(
     Ok(())
 }
 
-pub(super) async fn list(client: &Client, request: &mut Reader, response: &mut Writer) -> Handled {
+pub(super) async fn list(
+    call: &Call,
+    client: &Client,
+    request: &mut Reader,
+    response: &mut Writer,
+) -> Handled {
     let _timeout = request.i32()?;
     let wanted = request.nullable_array(|request| {
         let topic = (request.string()?, request.array(Reader::u32)?);
         request.end()?;
         Ok(topic)
     })?;
-    let moves = moves(client).await;
+    let moves = match acl_checks::require(call, AclOperation::Describe, AclTarget::Cluster) {
+        Ok(()) => moves(client).await,
+        Err(refusal) => Err(refusal),
+    };
     response.throttle_time();
     write_error(response, moves.as_ref().err());
     let wanted: Option<BTreeSet<(&str, u32)>> = wanted.as_ref().map(|topics| {

@@ -8,7 +8,9 @@ use std::collections::HashSet;
 use flotilla_client::Client;
 use flotilla_client::internal::group_names::name_of;
 use flotilla_client::kafka_groups::GroupSummary;
+use flotilla_local::AclTarget;
 use flotilla_types::internal_names::PREFIX;
+use flotilla_types::kafka_acl::AclOperation;
 use flotilla_types::partition_of_key;
 
 use super::describe::group_type;
@@ -16,6 +18,7 @@ use super::{group_error, parse_group};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
+use crate::handlers::acl_checks;
 use crate::handlers::cluster::{Broker, Brokers, NO_NODE, number, write_broker};
 use crate::handlers::concurrent::{self, SMALL_PARTS_MAX};
 use crate::handlers::repeats::distinct;
@@ -53,7 +56,7 @@ pub(in crate::handlers) async fn find(
         response.throttle_time();
     }
     if let Some(key) = only_key {
-        let found = find_one(call, &brokers, &key).await;
+        let found = find_one(call, &brokers, kind, &key).await;
         match version {
             0 => response.i16(code_of(&found)),
             _ => write_error(response, found.as_ref().err()),
@@ -62,7 +65,7 @@ pub(in crate::handlers) async fn find(
     } else {
         let keys = distinct(request.array(Reader::string)?);
         let found = concurrent::each(&keys, SMALL_PARTS_MAX, |key| {
-            Box::pin(find_one(call, &brokers, key))
+            Box::pin(find_one(call, &brokers, kind, key))
         })
         .await;
         response.array(
@@ -82,11 +85,17 @@ pub(in crate::handlers) async fn find(
 async fn find_one<'a>(
     call: &Call,
     brokers: &'a Result<Brokers, ResponseError>,
+    kind: i8,
     key: &str,
 ) -> Result<&'a Broker, ResponseError> {
     let brokers = brokers.as_ref().map_err(ResponseError::clone)?;
     // Transactional ids are stored in the same form as group ids.
     let name = parse_group(key)?;
+    let target = match kind {
+        GROUP => AclTarget::Group(name.as_str()),
+        _ => AclTarget::TransactionalId(name.as_str()),
+    };
+    acl_checks::require(call, AclOperation::Describe, target)?;
     let leader = call
         .session
         .local

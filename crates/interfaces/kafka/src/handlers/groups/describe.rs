@@ -10,6 +10,7 @@ use super::{consumer_format, group_error, parse_group};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
+use crate::handlers::acl_checks;
 use crate::handlers::authorized::{Authorized, NOT_ASKED};
 use crate::handlers::concurrent::{self, LARGE_PARTS_MAX};
 use crate::handlers::repeats::distinct;
@@ -37,7 +38,7 @@ pub(in crate::handlers) async fn as_classic(
 ) -> Handled {
     let version = call.version;
     let ids = request.array(Reader::string)?;
-    let authorized = Authorized::new(client, version >= 3 && request.bool()?);
+    let authorized = Authorized::new(call, client, version >= 3 && request.bool()?);
     let groups = describe_all(client, ids, authorized).await;
     if version >= 1 {
         response.throttle_time();
@@ -91,17 +92,20 @@ pub(in crate::handlers) async fn as_consumer(
     response: &mut Writer,
 ) -> Handled {
     let ids = request.array(Reader::string)?;
-    let groups = describe_all(client, ids, Authorized::new(client, request.bool()?)).await;
+    let groups = describe_all(client, ids, Authorized::new(call, client, request.bool()?)).await;
     response.throttle_time();
     response.array(groups, |response, (id, group, operations)| {
         let group = group.and_then(|group| match group_type(&group.protocol) {
-            CONSUMER => Ok(group),
+            CONSUMER => {
+                acl_checks::require_describable(call, &group.assigned_topics).map(|()| group)
+            }
             // The client then sends DescribeGroups.
             _ => Err(ResponseError::new(
                 KafkaError::GROUP_ID_NOT_FOUND,
                 format!("group {id} does not use the consumer protocol"),
             )),
         });
+        let operations = if group.is_ok() { operations } else { NOT_ASKED };
         write_error(response, group.as_ref().err());
         let group = group.unwrap_or_default();
         response.string(&id);

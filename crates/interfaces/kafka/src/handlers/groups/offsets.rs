@@ -9,14 +9,16 @@ use flotilla_client::internal::{CommittedOffset, committed_offsets};
 use flotilla_client::kafka_groups::{
     DeleteOffsetsRequest, KafkaCommitRequest, KafkaOffset, Refusal, TopicPartitions,
 };
-use flotilla_client::{Client, ErrorCode, TopicId};
+use flotilla_client::{Client, ClientError, ErrorCode, TopicId};
 use flotilla_types::limits::OFFSET_METADATA_BYTES_MAX;
+use futures::future::join;
 
 use super::{error_of, group_error, parse_group, read_claim};
 use crate::codec::apis::{Api, NEVER};
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::handlers::acl_checks;
 use crate::handlers::concurrent::{self, LARGE_PARTS_MAX};
 use crate::handlers::repeats::{merged, merged_distinct};
 use crate::handlers::response_error::{ResponseError, code_of};
@@ -141,20 +143,24 @@ pub(in crate::handlers) async fn fetch(
         let (id, wanted) = read_group(request)?;
         let requires_stable = version >= STABLE_SINCE && request.bool()?;
         let committed = committed(client, &id, requires_stable).await;
-        write_committed(response, &committed, wanted, version);
+        let refused = refused_topics(call, client, wanted.as_ref()).await;
+        write_committed(response, &committed, wanted, &refused, version);
     } else {
         let mut asked = request.structures(read_group)?;
         let requires_stable = request.bool()?;
         let mut ids = HashSet::new();
         asked.retain(|(id, _)| ids.insert(id.clone()));
-        let found = concurrent::each(&asked, LARGE_PARTS_MAX, |(id, _)| {
-            Box::pin(committed(client, id, requires_stable))
+        let found = concurrent::each(&asked, LARGE_PARTS_MAX, |(id, wanted)| {
+            Box::pin(join(
+                committed(client, id, requires_stable),
+                refused_topics(call, client, wanted.as_ref()),
+            ))
         })
         .await;
         let groups = Vec::from_iter(found.into_iter().zip(asked));
-        response.array(groups, |response, (committed, (id, wanted))| {
+        response.array(groups, |response, ((committed, refused), (id, wanted))| {
             response.string(&id);
-            write_committed(response, &committed, wanted, version);
+            write_committed(response, &committed, wanted, &refused, version);
             response.end();
         });
     }
@@ -219,15 +225,41 @@ async fn describe(
     client: &Client,
     key: &TopicKey,
 ) -> Result<TopicDescription, KafkaError> {
-    let name = key.name(call, client, KafkaError::of_group).await?;
-    client
-        .admin()
-        .describe_topic(&name)
-        .await
-        .map_err(|error| match error.code() {
-            ErrorCode::PermissionDenied | ErrorCode::UnknownTopic => KafkaError::of(&error),
-            _ => KafkaError::of_group(&error),
-        })
+    let name = key.name(call, client, topic_error).await?;
+    let described = client.admin().describe_topic(&name).await;
+    described.map_err(|error| topic_error(&error))
+}
+
+fn topic_error(error: &ClientError) -> KafkaError {
+    match error.code() {
+        ErrorCode::PermissionDenied | ErrorCode::UnknownTopic => KafkaError::of(error),
+        _ => KafkaError::of_group(error),
+    }
+}
+
+/// The topics whose offsets the caller's ACLs hide.
+async fn refused_topics(
+    call: &Call,
+    client: &Client,
+    wanted: Option<&Partitions<u32>>,
+) -> HashSet<TopicKey> {
+    let mut refused = HashSet::new();
+    let Some(wanted) = wanted else {
+        return refused;
+    };
+    if !call.session.local.uses_acls() {
+        return refused;
+    }
+    for (key, _) in wanted {
+        let is_refused = match key.name(call, client, topic_error).await {
+            Ok(name) => acl_checks::require_describable(call, [name.as_str()]).is_err(),
+            Err(error) => error == KafkaError::TOPIC_AUTHORIZATION_FAILED,
+        };
+        if is_refused {
+            refused.insert(key.clone());
+        }
+    }
+    refused
 }
 
 /// The id of a topic, if it has this partition.
@@ -239,13 +271,18 @@ fn id_with(topic: &Result<TopicDescription, KafkaError>, index: u32) -> Result<u
     }
 }
 
-/// A partition without an outcome of its own has that of the whole request.
+/// A partition without an outcome of its own has that of the whole request. A refusal of the whole request replaces all.
 pub(in crate::handlers) fn write_outcomes(
     response: &mut Writer,
     outcomes: Outcomes,
     whole: KafkaError,
 ) {
+    let is_refused = matches!(
+        whole,
+        KafkaError::GROUP_AUTHORIZATION_FAILED | KafkaError::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+    );
     TopicKey::write_all(response, outcomes, |response, (index, error)| {
+        let error = if is_refused { None } else { error };
         response.i32(index as i32);
         response.i16(error.unwrap_or(whole).0);
         response.end();
@@ -285,6 +322,7 @@ fn write_committed(
     response: &mut Writer,
     committed: &Result<Committed, ResponseError>,
     wanted: Option<Partitions<u32>>,
+    refused: &HashSet<TopicKey>,
     version: i16,
 ) {
     let key_of = |topic_id: u64, name: &str| match version {
@@ -317,7 +355,11 @@ fn write_committed(
                 known.get(&key).copied().unwrap_or_default(),
                 unstable.get(&key),
             );
+            let is_refused = committed.is_ok() && refused.contains(&key);
             let find = |index: u32| {
+                if is_refused {
+                    return (index, None, KafkaError::TOPIC_AUTHORIZATION_FAILED.0);
+                }
                 if pending.is_some_and(|pending| pending.contains(&index)) {
                     return (index, None, KafkaError::UNSTABLE_OFFSET_COMMIT.0);
                 }

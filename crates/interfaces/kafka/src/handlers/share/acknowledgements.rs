@@ -10,12 +10,15 @@ use flotilla_client::internal::share_groups::{
     self, Action, QUEUE_LEASES_MAX, SettleRequest, Settlement, SettlementOutcome, ShareLeader,
 };
 use flotilla_client::{Client, ClientError, ErrorCode, NodeId};
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 use tokio::time::Instant;
 
 use super::sessions::SessionHead;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::handlers::acl_checks;
 use crate::handlers::cluster::{Broker, NO_NODE, number, write_broker};
 use crate::handlers::response_error::{ResponseError, write_error};
 use crate::handlers::{Call, Handled};
@@ -46,12 +49,13 @@ pub(super) async fn handle(
     let acknowledgements = read(request)?;
     let mut slot = call.session.shares.session.lock().await;
     let settled = match head.advance(&mut slot) {
+        _ if let Err(refusal) = head.check_acls(call) => Err(refusal),
         _ if head.opens() => Err(ResponseError::new(
             KafkaError::INVALID_SHARE_SESSION_EPOCH,
             "only a fetch opens a share session",
         )),
         Ok(session) => Ok((
-            settle(client, session, &acknowledgements).await,
+            settle(call, client, session, &acknowledgements).await,
             session.lease_ms,
         )),
         Err(error) => Err(error),
@@ -128,8 +132,23 @@ pub(super) fn write_leader(response: &mut Writer, leader: Option<&ShareLeader>) 
     response.end();
 }
 
+/// The queue checks the records that the member holds. Kafka also refuses those that it does not hold.
+async fn require_readable(call: &Call, client: &Client, topic: u128) -> Result<(), ResponseError> {
+    if !call.session.local.uses_acls() {
+        return Ok(());
+    }
+    match acl_checks::topic_name(call, client, topic).await {
+        Ok(Some(name)) => {
+            acl_checks::require(call, AclOperation::Read, AclTarget::Topic(name.as_str()))
+        }
+        Err(error) if !error.code().is_retryable() => Err(error.into()),
+        Ok(None) | Err(_) => Ok(()),
+    }
+}
+
 /// Returns when the outcomes are stored.
 pub(super) async fn settle(
+    call: &Call,
     client: &Client,
     session: &mut ShareSession,
     acknowledgements: &Acknowledgements,
@@ -137,6 +156,12 @@ pub(super) async fn settle(
     let mut errors = PartitionErrors::new();
     let mut by_queue: BTreeMap<Arc<str>, Vec<(RecordPosition, Action)>> = BTreeMap::new();
     for (&partition, ranges) in acknowledgements {
+        if !ranges.is_empty()
+            && let Err(refusal) = require_readable(call, client, partition.0).await
+        {
+            errors.insert(partition, refusal);
+            continue;
+        }
         if !are_valid(ranges) {
             let message = "acknowledgements must have ascending offsets, and one known type for all offsets or for each";
             errors.insert(

@@ -10,11 +10,12 @@ use futures::StreamExt;
 
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
-use crate::handlers::Handled;
+use crate::handlers::acl_checks;
 use crate::handlers::authorized::{Authorized, NOT_ASKED};
 use crate::handlers::groups::group_error;
 use crate::handlers::repeats::distinct;
 use crate::handlers::response_error::{ResponseError, write_error};
+use crate::handlers::{Call, Handled};
 use crate::session::topic_ids::to_uuid;
 
 /// The type of these groups, and of their protocol.
@@ -25,16 +26,20 @@ const ASSIGNOR: &str = "simple";
 const CONCURRENT_MAX: usize = 32;
 
 pub(super) async fn handle(
+    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
 ) -> Handled {
     let ids = distinct(request.array(Reader::string)?);
-    let mut authorized = Authorized::new(client, request.bool()?);
+    let mut authorized = Authorized::new(call, client, request.bool()?);
     let mut groups = Vec::new();
     for id in ids {
         let stored = stored_id(&id);
         let group = describe(client, stored.clone()).await;
+        let group = group.and_then(|group| {
+            acl_checks::require_describable(call, &group.assigned_topics).map(|()| group)
+        });
         let operations = if group.is_ok() {
             authorized.on_group(&stored).await
         } else {

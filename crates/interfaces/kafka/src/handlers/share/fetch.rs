@@ -115,6 +115,7 @@ impl ShareFetch {
         client: &Client,
         slot: &mut Option<ShareSession>,
     ) -> Result<Fetched, ResponseError> {
+        self.head.check_acls(call)?;
         if self.head.opens() {
             if self.partitions.values().any(|ranges| !ranges.is_empty()) {
                 let message = "the first request of a share session cannot acknowledge records";
@@ -125,8 +126,13 @@ impl ShareFetch {
         let session = self.head.advance(slot)?;
         self.update_partitions(session)?;
         let mut fetched = Fetched {
-            acknowledgement_errors: acknowledgements::settle(client, session, &self.partitions)
-                .await,
+            acknowledgement_errors: acknowledgements::settle(
+                call,
+                client,
+                session,
+                &self.partitions,
+            )
+            .await,
             ..Fetched::default()
         };
         if self.limits.records_max > 0 && !self.head.closes() {

@@ -4,15 +4,18 @@ use flotilla_client::internal::share_groups::{
     self, NoteShareMemberRequest, OpenShareQueuesRequest, SUBSCRIPTION_TOPICS_MAX, ShareMember,
     ShareQueues,
 };
-use flotilla_client::{Client, ClientError, TopicId};
+use flotilla_client::{Client, ClientError, ErrorCode, TopicId};
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 use flotilla_types::limits::NAME_BYTES_MAX;
 
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::Reader;
 use crate::codec::writer::Writer;
+use crate::handlers::acl_checks;
 use crate::handlers::groups::{accepted, group_error, group_of_member, member_settings};
 use crate::handlers::repeats::distinct;
-use crate::handlers::response_error::{ResponseError, write_error};
+use crate::handlers::response_error::{ResponseError, parse_name, write_error};
 use crate::handlers::{Call, Handled};
 use crate::limits::KAFKA_SHARE_MEMBERS_MAX;
 use crate::session::share::{Membership, ShareMemberKey};
@@ -77,12 +80,20 @@ async fn beat(
     topics: Option<Vec<String>>,
 ) -> Result<Heartbeat, ResponseError> {
     let mut membership = membership(call, key, epoch, topics)?;
+    acl_checks::require(call, AclOperation::Read, AclTarget::Group(&key.group))?;
+    acl_checks::require_describable(call, &membership.topics)?;
     note(call, client, key, &membership).await?;
-    let opened = open_queues(call, client, key, &membership.topics).await?;
+    let is_readable = |topic: &String| {
+        acl_checks::require(call, AclOperation::Read, AclTarget::Topic(topic)).is_ok()
+    };
+    let (readable, unreadable): (Vec<_>, Vec<_>) =
+        membership.topics.iter().cloned().partition(is_readable);
+    let opened = open_queues(call, client, key, &readable).await?;
     let queues = opened.queues.iter();
-    let assignment: Vec<_> = queues
+    let mut assignment: Vec<_> = queues
         .map(|queue| (queue.topic_id, queue.partition_count))
         .collect();
+    assignment.extend(assign_without_queues(client, &unreadable).await?);
     let is_complete = assignment.len() == membership.topics.len();
     let is_news = membership.assignment.as_ref() != Some(&assignment);
     if is_news {
@@ -106,6 +117,22 @@ async fn beat(
     }
     memberships.insert(key.clone(), membership);
     Ok(heartbeat)
+}
+
+/// As in Kafka, a member gets a topic that its ACLs only let it describe. Its fetches then report the refusal.
+async fn assign_without_queues(
+    client: &Client,
+    topics: &[String],
+) -> Result<Vec<(u64, u32)>, ResponseError> {
+    let mut assignment = Vec::new();
+    for topic in topics {
+        match client.admin().describe_topic(&parse_name(topic)?).await {
+            Ok(topic) => assignment.push((topic.id.get(), topic.partitions.len() as u32)),
+            Err(error) if error.code() == ErrorCode::UnknownTopic => {}
+            Err(error) => return Err(group_error(error)),
+        }
+    }
+    Ok(assignment)
 }
 
 /// The membership with the changes of a heartbeat.

@@ -12,6 +12,7 @@ mod sessions;
 mod topic_choice;
 
 use flotilla_client::Client;
+use flotilla_types::kafka_acl::AclPurpose;
 
 pub(super) use self::describe::{PROTOCOL, list_groups};
 pub(super) use self::offsets::delete_queues;
@@ -30,12 +31,12 @@ pub(super) async fn handle(
 ) -> Handled {
     match call.facts.api {
         Api::ShareGroupHeartbeat => heartbeat::handle(call, client, request, response).await,
-        Api::ShareGroupDescribe => describe::handle(client, request, response).await,
+        Api::ShareGroupDescribe => describe::handle(call, client, request, response).await,
         Api::ShareFetch => fetch::handle(call, client, request, response).await,
         Api::ShareAcknowledge => acknowledgements::handle(call, client, request, response).await,
         Api::DescribeShareGroupOffsets => offsets::describe(call, client, request, response).await,
         Api::AlterShareGroupOffsets => offsets::alter(call, client, request, response).await,
-        Api::DeleteShareGroupOffsets => offsets::delete(client, request, response).await,
+        Api::DeleteShareGroupOffsets => offsets::delete(call, client, request, response).await,
         _ => Err(ReadError::Malformed.into()),
     }
 }
@@ -50,7 +51,7 @@ pub(crate) async fn on_closed(session: &Session) {
     } else {
         Blame::Records
     };
-    match session.client().await {
+    match session.client(AclPurpose::Read).await {
         Ok(client) => Box::pin(sessions::release(&client, share_session, blame)).await,
         Err(error) => {
             tracing::debug!(%error, "the records of a share consumer stay leased until their leases expire")

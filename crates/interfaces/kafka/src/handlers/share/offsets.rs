@@ -13,6 +13,7 @@ use super::heartbeat::with_message;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::handlers::acl_checks;
 use crate::handlers::groups::{accepted, group_error};
 use crate::handlers::response_error::{ResponseError, parse_name, write_error};
 use crate::handlers::{Call, Handled};
@@ -50,7 +51,7 @@ pub(super) async fn describe(
     let mut groups = Vec::new();
     // A group that is named twice is described once, so that a small request cannot have a huge response.
     for (group, topics) in BTreeMap::from_iter(wanted) {
-        groups.push((positions(client, &group, topics).await, group));
+        groups.push((positions(call, client, &group, topics).await, group));
     }
     response.throttle_time();
     response.array(groups, |response, (topics, group)| {
@@ -101,6 +102,7 @@ pub(super) async fn alter(
 }
 
 pub(super) async fn delete(
+    call: &Call,
     client: &Client,
     request: &mut Reader,
     response: &mut Writer,
@@ -111,17 +113,7 @@ pub(super) async fn delete(
         if topics.contains_key(&topic) {
             continue;
         }
-        let deleted = delete_queues(client, &group, Some(topic.clone()))
-            .await
-            .and_then(|queues| {
-                let unknown = || {
-                    ResponseError::new(
-                        KafkaError::UNKNOWN_TOPIC_OR_PARTITION,
-                        "the group has no queue for this topic",
-                    )
-                };
-                queues.first().map(uuid_of).ok_or_else(unknown)
-            });
+        let deleted = delete_queue(call, client, &group, &topic).await;
         topics.insert(topic, deleted);
     }
     write_group_error(response, topics.values());
@@ -133,6 +125,33 @@ pub(super) async fn delete(
     });
     response.end();
     Ok(())
+}
+
+/// Returns the UUID of the topic.
+async fn delete_queue(
+    call: &Call,
+    client: &Client,
+    group: &str,
+    topic: &str,
+) -> Result<u128, ResponseError> {
+    // Otherwise the call reports the refusal for the group.
+    if acl_checks::require(
+        call,
+        AclOperation::Delete,
+        AclTarget::Group(&stored_id(group)),
+    )
+    .is_ok()
+    {
+        acl_checks::require(call, AclOperation::Read, AclTarget::Topic(topic))?;
+    }
+    let queues = delete_queues(client, group, Some(topic.to_owned())).await?;
+    let unknown = || {
+        ResponseError::new(
+            KafkaError::UNKNOWN_TOPIC_OR_PARTITION,
+            "the group has no queue for this topic",
+        )
+    };
+    queues.first().map(uuid_of).ok_or_else(unknown)
 }
 
 /// Deletes the queue of one topic, or all queues of the group. Returns them.
@@ -153,6 +172,7 @@ fn read_topic(request: &mut Reader) -> Read<(String, Vec<u32>)> {
 }
 
 async fn positions(
+    call: &Call,
     client: &Client,
     group: &str,
     wanted: WantedTopics,
@@ -178,6 +198,7 @@ async fn positions(
     for (name, partitions) in BTreeMap::from_iter(wanted.unwrap_or_else(all)) {
         let queue = existing().find(|queue| queue.topic == name);
         let positions = match queue {
+            _ if let Err(refusal) = acl_checks::require_describable(call, [&name]) => Err(refusal),
             Some(queue) => positions_in(client, queue).await,
             None => Ok(BTreeMap::new()),
         };

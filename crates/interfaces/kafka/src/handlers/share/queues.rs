@@ -13,6 +13,7 @@ use super::acknowledgements::PartitionErrors;
 use super::heartbeat::with_message;
 use crate::codec::errors::KafkaError;
 use crate::handlers::Call;
+use crate::handlers::acl_checks;
 use crate::handlers::cluster::{Broker, Brokers, number};
 use crate::handlers::groups::accepted;
 use crate::handlers::response_error::ResponseError;
@@ -184,8 +185,10 @@ async fn open(
             "there is no topic with this id",
         ))
     };
-    let name = call.session.topic_names.name_of(client, topic).await;
-    request.topics = vec![name.map_err(failure)?.ok_or_else(unknown)?.to_string()];
+    let name = acl_checks::topic_name(call, client, topic).await;
+    let name =
+        name.map_err(|error| TopicFailure::of(&error, KafkaError::TOPIC_AUTHORIZATION_FAILED))?;
+    request.topics = vec![name.ok_or_else(unknown)?.to_string()];
     let opened = share_groups::call(client, &request)
         .await
         .map_err(failure)?;

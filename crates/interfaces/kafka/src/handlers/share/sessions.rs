@@ -7,11 +7,14 @@ use flotilla_client::internal::share_groups::{
     self, Action, QUEUE_LEASES_MAX, SettleRequest, Settlement,
 };
 use flotilla_client::{Client, ClientError};
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 use flotilla_types::limits::NAME_BYTES_MAX;
 
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::handlers::Call;
+use crate::handlers::acl_checks;
 use crate::handlers::groups::group_of_member;
 use crate::handlers::response_error::ResponseError;
 use crate::session::share::{ShareMemberKey, ShareSession};
@@ -43,6 +46,11 @@ impl SessionHead {
         };
         let epoch = request.i32()?;
         Ok(Self { key, epoch })
+    }
+
+    /// As in Kafka, this precedes the errors of the session.
+    pub(super) fn check_acls(&self, call: &Call) -> Result<(), ResponseError> {
+        acl_checks::require(call, AclOperation::Read, AclTarget::Group(&self.key.group))
     }
 
     pub(super) fn opens(&self) -> bool {

@@ -8,12 +8,15 @@ use flotilla_client::internal::kafka_transactions::{
     TransactionProducer,
 };
 use flotilla_client::{Client, TopicName};
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 
 use super::{call_error, read_producer};
 use crate::codec::apis::NEVER;
 use crate::codec::errors::KafkaError;
 use crate::codec::reader::{Read, Reader};
 use crate::codec::writer::Writer;
+use crate::handlers::acl_checks;
 use crate::handlers::concurrent::{self, LARGE_PARTS_MAX};
 use crate::handlers::repeats::merged_distinct;
 use crate::handlers::topic_key::{Partitions, TopicKey};
@@ -73,7 +76,11 @@ pub(super) async fn abort(
     response: &mut Writer,
 ) -> Handled {
     let markers = request.structures(|request| read_marker(call, request))?;
+    let is_refused = |operation| acl_checks::require(call, operation, AclTarget::Cluster).is_err();
     let error = match &markers[..] {
+        _ if is_refused(AclOperation::Alter) && is_refused(AclOperation::ClusterAction) => {
+            Some(KafkaError::CLUSTER_AUTHORIZATION_FAILED)
+        }
         [marker] if !marker.commits => abort_marked(call, client, marker).await.err(),
         _ => Some(KafkaError::INVALID_REQUEST),
     };

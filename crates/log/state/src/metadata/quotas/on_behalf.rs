@@ -26,7 +26,7 @@ impl MetadataState {
     pub fn owner_of<'a>(&self, topic: &'a Topic) -> Option<&'a Principal> {
         topic.creator.as_ref().filter(|creator| {
             creator.kind() != PrincipalKind::Key
-                || KeyName::parse(creator.name())
+                || KeyName::parse_user(creator.name())
                     .is_ok_and(|name| self.access_keys.named(&name).is_some())
         })
     }

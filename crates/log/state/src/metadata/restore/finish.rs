@@ -7,6 +7,7 @@ use flotilla_config::{SchemaValidation, TopicSubjects};
 use flotilla_types::{Offset, ProducerId, SchemaId, Timestamp, TopicId};
 
 use super::{CANCELED, Restore, RestorePlan, RestoreScope, saved_topic};
+use crate::access::AccessRule;
 use crate::image_parts::ImageParts;
 use crate::metadata::archive_info::ReducedFactor;
 use crate::metadata::state::partition_id;
@@ -229,10 +230,20 @@ fn add_access(
             _ => {}
         }
     }
+    let is_for_namesake = |rule: &AccessRule| match rule {
+        AccessRule::Native(rule) => namesakes.contains(&rule.principal().to_string()),
+        // A denial also applies to the tokens of its user.
+        AccessRule::Kafka(acl) => {
+            !acl.is_denial()
+                && acl
+                    .user()
+                    .is_some_and(|user| namesakes.contains(&format!("key:{user}")))
+        }
+    };
     let rules = saved
         .access_rules
         .iter()
-        .filter(|rule| !namesakes.contains(&rule.principal().to_string()));
+        .filter(|rule| !is_for_namesake(rule));
     state.change_access(&rules.cloned().collect::<Vec<_>>(), &[])?;
     let own: Vec<_> = state
         .quotas

@@ -2,12 +2,14 @@
 //! stored in an escaped form: `shop:billing` becomes `shop_3Abilling.escaped`. If that is too long for a group, it is
 //! shortened: its start is followed by a hash of the id. The start remains so that access rules for a prefix apply.
 
-use flotilla_types::GroupId;
-use flotilla_types::limits::NAME_BYTES_MAX;
 use sha2::{Digest, Sha256};
+
+use crate::GroupId;
+use crate::limits::NAME_BYTES_MAX;
 
 const SUFFIX: &str = ".escaped";
 const SHORTENED_SUFFIX: &str = ".shortened";
+const HASH_DIGITS: usize = 32;
 
 /// The id under which a group is stored. It is valid for every string, including the empty one.
 pub fn stored_id(name: &str) -> String {
@@ -17,7 +19,7 @@ pub fn stored_id(name: &str) -> String {
     };
     if id.len() > NAME_BYTES_MAX {
         let hash = format!("{:x}", Sha256::digest(name));
-        let end = format!(".{}{SHORTENED_SUFFIX}", &hash[..32]);
+        let end = format!(".{}{SHORTENED_SUFFIX}", &hash[..HASH_DIGITS]);
         id.truncate(NAME_BYTES_MAX - end.len());
         id.push_str(&end);
     }
@@ -52,11 +54,34 @@ pub fn escape(id: &str) -> String {
     if id.is_empty() || GroupId::parse(id).is_ok() && !id.ends_with(SUFFIX) {
         return id.to_owned();
     }
+    escape_bytes(id) + SUFFIX
+}
+
+/// Whether the id that the client knows begins with `prefix`. `None` if the part that would tell was cut off.
+pub fn has_prefix(stored: &str, prefix: &str) -> Option<bool> {
+    let kept_bytes = NAME_BYTES_MAX - SHORTENED_SUFFIX.len() - HASH_DIGITS - 1;
+    let is_shortened = stored.len() == NAME_BYTES_MAX && stored.ends_with(SHORTENED_SUFFIX);
+    match stored.get(..kept_bytes) {
+        Some(kept) if is_shortened => {
+            let escaped = escape_bytes(prefix);
+            if kept.starts_with(&escaped) {
+                return Some(true);
+            }
+            // A client can also choose an id that only looks shortened.
+            let is_possible = escaped.starts_with(kept) || stored.starts_with(prefix);
+            if is_possible { None } else { Some(false) }
+        }
+        _ if stored.ends_with(SUFFIX) => Some(name_of(stored, None).starts_with(prefix)),
+        _ => Some(stored.starts_with(prefix)),
+    }
+}
+
+fn escape_bytes(id: &str) -> String {
     let bytes = id.bytes().map(|byte| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' => char::from(byte).to_string(),
         _ => format!("_{byte:02X}"),
     });
-    bytes.collect::<String>() + SUFFIX
+    bytes.collect()
 }
 
 /// The id that the client knows.
@@ -83,6 +108,13 @@ mod tests {
     use super::*;
 
     proptest! {
+        #[test]
+        fn prefix_of_a_stored_id_is_never_judged_wrongly(id in "[a_:3A]{0,300}", other in "[a_:3A]{1,3}", length in 0..300_usize) {
+            let stored = stored_id(&id);
+            prop_assert_ne!(has_prefix(&stored, &id[..length.min(id.len())]), Some(false));
+            prop_assert_ne!(has_prefix(&stored, &other), Some(!id.starts_with(&other)));
+        }
+
         #[test]
         fn escaped_ids_are_valid_and_round_trip(id in ".{1,19}|[a-z_.]{1,9}(\\.escaped)?") {
             let stored = escape(&id);
