@@ -160,13 +160,13 @@ impl Broker {
         self.node.authenticator.as_ref()?.time_left(token).await
     }
 
-    /// Whether an ACL names this address.
-    pub fn has_rules_for(&self, address: IpAddr) -> bool {
+    /// Whether an ACL of the caller names this address.
+    pub fn has_rules_for(&self, caller: &Principal, address: IpAddr) -> bool {
         self.node
             .state()
             .access_rules()
             .acls()
-            .name_address(address)
+            .name_address(caller, address)
     }
 
     /// Whether the caller may use the reserves of connections and memory.

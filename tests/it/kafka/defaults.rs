@@ -123,6 +123,13 @@ async fn defaults_of_all_brokers_apply_to_existing_topics() {
         );
     }
 
+    phase("doctor names a setting that is accepted without effect");
+    assert_eq!(set(to, "1", "num.io.threads", "16").await.0, 0);
+    let examined = flotilla(&["doctor", &cluster.bootstrap_argument()], "")
+        .await
+        .stdout;
+    assert!(examined.contains("num.io.threads"), "{examined}");
+
     phase("after a restart");
     cluster.kill_all();
     cluster.start_all().await;

@@ -359,3 +359,36 @@ async fn subscription_keeps_the_reach_of_its_wildcard() {
     })
     .await;
 }
+
+/// Goal: an ACL that the last release cannot read is not stored while one of its nodes remains.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of the last release: make test-upgrade"]
+async fn acls_are_stored_only_after_the_upgrade() {
+    let mut cluster = start_released().await;
+    let first = format!("--bootstrap={}", cluster.bootstrap()[0]);
+    let grant = async || {
+        flotilla(
+            &[
+                "acl",
+                "grant",
+                "User:billing",
+                "Read",
+                "Topic:orders",
+                &first,
+            ],
+            "",
+        )
+        .await
+    };
+    for id in [1, 2, 3].map(NodeId::new) {
+        if id.get() == 3 {
+            let refusal = grant().await.stderr;
+            assert!(refusal.contains("not all nodes support"), "{refusal}");
+        }
+        cluster.node_mut(id).stop().await;
+        cluster.node_mut(id).use_binary(flotilla_binary());
+        cluster.start_all().await;
+    }
+    wait_until_level_is_raised(&cluster).await;
+    assert_eq!(grant().await.code, Some(0));
+}

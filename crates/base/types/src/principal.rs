@@ -159,6 +159,12 @@ impl Principal {
         Self(Arc::clone(&self.0), Attachment(Some(Arc::new(context))))
     }
 
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_context(&self) -> Self {
+        Self(Arc::clone(&self.0), Attachment::default())
+    }
+
     /// `None` for a principal that is not calling, such as the owner of a subscription.
     #[doc(hidden)]
     pub fn context(&self) -> Option<CallContext> {

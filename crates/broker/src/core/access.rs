@@ -8,6 +8,7 @@ use flotilla_protocol::services::{service_of_dead_letters, service_of_group, ser
 use flotilla_protocol::{ApiError, ErrorReason, group_names};
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{MetadataCommand, MetadataState, ReplicaCommand, Topic, Work};
+use flotilla_types::kafka_acl::{AclPurpose, CallContext};
 use flotilla_types::{
     ErrorCode, KeyName, Principal, PrincipalKind, RaftGroupId, SubjectName, TopicName,
 };
@@ -131,6 +132,14 @@ impl Node {
         resource: Resource<'_>,
     ) -> Option<TopicName> {
         let subject = subject_of(resource).filter(|_| resource.kind().takes(action))?;
+        // A subject shows no settings of its topic, so a denial of `DescribeConfigs` does not hide it.
+        let caller = &match caller.context() {
+            Some(context) => caller.in_context(CallContext {
+                purpose: AclPurpose::Plain,
+                ..context
+            }),
+            None => caller.clone(),
+        };
         let is_allowed =
             |topic: &TopicName| self.may(caller, action, Resource::Topic(topic.as_str()));
         let state = self.state();

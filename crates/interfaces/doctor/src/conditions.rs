@@ -131,6 +131,12 @@ const KINDS: &[Kind] = &[
         command: "",
     },
     Kind {
+        code: "kafka-setting-ignored",
+        severity: Severity::Note,
+        advice: "leave it out: a node has neither Kafka's pools of threads nor Kerberos",
+        command: "",
+    },
+    Kind {
         code: "memory-exhausted",
         severity: Severity::Warning,
         advice: "find the clients that read or send slowly, which the log of the node names, or give the node more memory: see \"Sizing\" in the documentation",

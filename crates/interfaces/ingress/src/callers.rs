@@ -45,7 +45,7 @@ pub trait Authenticator: Send + Sync + 'static {
     }
 
     /// Whether the rights of a caller at this address can differ from those at others.
-    fn has_rules_for(&self, _address: IpAddr) -> bool {
+    fn has_rules_for(&self, _caller: &Principal, _address: IpAddr) -> bool {
         false
     }
 
@@ -179,7 +179,11 @@ impl Callers {
         }
         // All other addresses share one client, so that their records share batches.
         let address = credentials.certificate.and_then(RemoteCertificate::address);
-        let address = address.filter(|address| self.shared.authenticator.has_rules_for(*address));
+        let address = address.filter(|address| {
+            self.shared
+                .authenticator
+                .has_rules_for(&principal, *address)
+        });
         self.caller(client, &principal, address)
     }
 

@@ -6,7 +6,7 @@ use flotilla_client::ErrorCode;
 use flotilla_client::admin::QuotaUpdate;
 use flotilla_client::internal::backups::{BeginImportRequest, ImportedTopic};
 use flotilla_types::ErrorChain;
-use flotilla_types::kafka_acl::{Acl, AclOperation, AclResourceType};
+use flotilla_types::kafka_acl::{ANONYMOUS_USER, Acl, AclOperation, AclResourceType};
 use flotilla_types::limits::{ACCESS_RULES_MAX, OFFSET_METADATA_BYTES_MAX};
 use serde::Serialize;
 
@@ -262,6 +262,10 @@ impl Access {
         if !self.rules.is_empty() {
             self.findings
                 .push(Level::Warning.finding(SETTINGS_NOT_COPIED));
+        }
+        let is_for_anonymous = |acl: &Acl| !acl.is_denial() && acl.user() == Some(ANONYMOUS_USER);
+        if plan.acls.iter().any(is_for_anonymous) && !is_set("auth.anonymous") {
+            self.findings.push(Level::Unsupported.finding("Kafka has ACLs for clients without credentials, which are refused here: set auth.anonymous=on"));
         }
         // Only the users of SCRAM surely have a password.
         let level_of_others = if is_set("auth.issuers") {

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use flotilla_identity::{ApiKey, ScramMechanism, ScramVerifier};
 use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
-use flotilla_state::access::{AccessAction, AccessKey, KeyHash, KeyId, Resource, ScramDigests};
+use flotilla_state::access::{
+    AccessAction, AccessKey, AccessRule, KeyHash, KeyId, Resource, ScramDigests,
+};
 use flotilla_state::metadata::KafkaAdminCommand;
-use flotilla_types::KeyName;
+use flotilla_types::{KeyName, PrincipalKind, kafka_user};
 
 use super::service::KafkaAdminService;
 use crate::core::audit::Change;
@@ -91,11 +93,8 @@ impl LocalCall for internal::ChangePasswordRequest {
                 "{name} is an API key: use another name, or delete the key with `flotilla key delete`"
             )));
         }
-        // ACLs that are translated to rules would take such a name for a token or a certificate.
-        if known.is_none() && name.is_only_for_users() && !kafka_acls::is_on(node) {
-            return Err(errors::invalid(format!(
-                "the user {name} has other characters than A-Z a-z 0-9 . _ -, which needs auth.kafka_acls=on on all nodes"
-            )));
+        if known.is_none() && name.is_only_for_users() {
+            refuse_beside_translated_acls(node, &name)?;
         }
         let command = match &self.password {
             Some(password) => KafkaAdminCommand::SetPasswords {
@@ -116,6 +115,24 @@ impl LocalCall for internal::ChangePasswordRequest {
         }
         tracing::info!(user = %self.user, by = %origin.caller(), "password of a user changed");
         Ok(internal::ChangePasswordResponse { is_missing: false })
+    }
+}
+
+/// A translated ACL takes a name that no key can have for that of a token or a certificate, so it would not deny this user.
+fn refuse_beside_translated_acls(node: &Node, name: &KeyName) -> Result<(), ApiError> {
+    if !kafka_acls::is_on(node) {
+        return Err(errors::invalid(format!(
+            "the user {name} has other characters than A-Z a-z 0-9 . _ -, which needs auth.kafka_acls=on on all nodes"
+        )));
+    }
+    let translated = kafka_user::to_rule_principal(PrincipalKind::Token, name.as_str());
+    let state = node.state();
+    let mut rules = state.access_rules().iter().filter_map(AccessRule::native);
+    match rules.find(|rule| rule.is_denial() && rule.principal().to_string() == translated) {
+        Some(rule) => Err(errors::invalid(format!(
+            "the rule `{rule}` would not deny the user {name}: first delete its ACL, and add it again"
+        ))),
+        None => Ok(()),
     }
 }
 

@@ -12,7 +12,7 @@ use flotilla_state::metadata::{MetadataState, Work, WorkId, WorkKind};
 use flotilla_types::WorkName;
 
 use crate::api::stored_work::{
-    START, TOPIC, generation_of, is_property, is_redrive, share_group_of,
+    START, TOPIC, generation_of, is_implicit_queue, is_property, is_redrive, share_group_of,
 };
 use crate::core::node::Node;
 
@@ -31,6 +31,8 @@ pub(super) enum Need {
     DeadLetters(AccessAction, String),
     /// For the dead-letter topic that a subscription creates. It needs no rule, but none may deny it.
     OwnDeadLetters(AccessAction, String),
+    /// The same for the queue that a share consumer creates. Kafka has no such topic, so its ACLs do not deny it.
+    ImplicitDeadLetters(AccessAction, String),
     /// Naming the connector as the user of a schema, which keeps the subject from being deleted.
     Schemas(String),
 }
@@ -42,9 +44,9 @@ impl Need {
             Self::Source(topic) => Some((AccessAction::Consume, Resource::Topic(topic))),
             Self::ShareGroup(group) => Some((AccessAction::Consume, Resource::Group(group))),
             Self::Secret(name) => Some((AccessAction::Use, Resource::Secret(name))),
-            Self::DeadLetters(action, topic) | Self::OwnDeadLetters(action, topic) => {
-                Some((*action, Resource::Topic(topic)))
-            }
+            Self::DeadLetters(action, topic)
+            | Self::OwnDeadLetters(action, topic)
+            | Self::ImplicitDeadLetters(action, topic) => Some((*action, Resource::Topic(topic))),
             Self::Schemas(connector) => {
                 Some((AccessAction::Describe, Resource::Connector(connector)))
             }
@@ -87,7 +89,9 @@ impl fmt::Display for Need {
                 f,
                 "describe connector:{connector}, which is needed to register its schemas"
             ),
-            Self::DeadLetters(action, topic) | Self::OwnDeadLetters(action, topic) => {
+            Self::DeadLetters(action, topic)
+            | Self::OwnDeadLetters(action, topic)
+            | Self::ImplicitDeadLetters(action, topic) => {
                 write!(f, "{action} topic:{topic}, the dead-letter topic")
             }
         }
@@ -102,7 +106,7 @@ pub(super) fn needs(
     work: &Work,
 ) -> BTreeSet<Need> {
     match id.kind {
-        WorkKind::Subscription => subscription_needs(node, state, &id.name, work),
+        WorkKind::Subscription => subscription_needs(node, state, id, work),
         WorkKind::Connector => connector_needs(node, &id.name, work),
     }
 }
@@ -110,9 +114,10 @@ pub(super) fn needs(
 fn subscription_needs(
     node: &Node,
     state: &MetadataState,
-    name: &WorkName,
+    id: &WorkId,
     work: &Work,
 ) -> BTreeSet<Need> {
+    let name = &id.name;
     let mut needs = BTreeSet::new();
     needs.extend(work.config.get(TOPIC).cloned().map(Need::Source));
     needs.extend(share_group_of(work).map(|group| Need::ShareGroup(group.to_owned())));
@@ -136,17 +141,16 @@ fn subscription_needs(
     if has_foreign_dead_letters(state, name, work) {
         needs.extend([AccessAction::Publish, AccessAction::Consume].map(dead_letters));
     } else {
+        let own = if is_implicit_queue(id, work) {
+            Need::ImplicitDeadLetters
+        } else {
+            Need::OwnDeadLetters
+        };
         let topic = dead_letter_topic(name);
         if state.topic_named(&topic).is_none() {
-            needs.insert(Need::OwnDeadLetters(
-                AccessAction::Create,
-                topic.to_string(),
-            ));
+            needs.insert(own(AccessAction::Create, topic.to_string()));
         }
-        needs.insert(Need::OwnDeadLetters(
-            AccessAction::Publish,
-            topic.to_string(),
-        ));
+        needs.insert(own(AccessAction::Publish, topic.to_string()));
     }
     // Others can have written to the topic, even if the subscription has created it.
     if work.requests.values().any(|request| is_redrive(request)) {

@@ -37,7 +37,10 @@ impl<'a> Rights<'a> {
         if self.node.may_everything(self.principal) {
             return true;
         }
-        if matches!(need, Need::OwnDeadLetters(..)) {
+        if matches!(
+            need,
+            Need::OwnDeadLetters(..) | Need::ImplicitDeadLetters(..)
+        ) {
             return !self.are_denied(need);
         }
         let Need::Targets(prefixes) = need else {
@@ -47,10 +50,20 @@ impl<'a> Rights<'a> {
         };
         let state = self.node.state();
         let rules = self.revised.unwrap_or_else(|| state.access_rules());
+        if self.are_restricted_by_host(need) {
+            return false;
+        }
         let mut prefixes = prefixes.iter();
         prefixes.any(|prefix| {
             rules.allows_topic_with_prefix(self.principal, AccessAction::Publish, prefix)
         })
+    }
+
+    /// A connector checks each topic when it first uses it, and the host of its creator is then no longer known.
+    fn are_restricted_by_host(self, need: &Need) -> bool {
+        let state = self.node.state();
+        let acls = state.access_rules().acls();
+        matches!(need, Need::Targets(prefixes) if prefixes.iter().any(|prefix| acls.restrict_writing_by_host(self.principal, prefix)))
     }
 
     /// Whether the work runs as far as this need goes. Work without a stored owner needs only what earlier releases have checked.
@@ -63,8 +76,11 @@ impl<'a> Rights<'a> {
     pub(super) fn are_denied(self, need: &Need) -> bool {
         let state = self.node.state();
         let rules = self.revised.unwrap_or_else(|| state.access_rules());
-        need.access().is_some_and(|(action, resource)| {
-            rules.denial(self.principal, action, resource).is_some()
+        need.access().is_some_and(|(action, resource)| match need {
+            Need::ImplicitDeadLetters(..) => rules
+                .native_denial(self.principal, action, resource)
+                .is_some(),
+            _ => rules.denial(self.principal, action, resource).is_some(),
         })
     }
 
@@ -96,6 +112,9 @@ impl<'a> Rights<'a> {
         let why = match (&need, need.access()) {
             (_, Some((action, resource))) => {
                 self.node.denial_reason(self.principal, action, resource)
+            }
+            _ if self.are_restricted_by_host(&need) => {
+                "its ACLs close some of these topics to this host".to_owned()
             }
             (Need::Targets(_), None) => {
                 "no access rule allows it; topic.prefix and topic.name.template choose other names"

@@ -66,6 +66,8 @@ pub(crate) fn bill_of(
     principal: &Principal,
     measured: &Measurement,
 ) -> Bill {
+    // The bill is the same for all hosts of the principal.
+    let principal = &principal.without_context();
     let mut bill = Bill::default();
     add_topics(&mut bill, node, state, principal, measured);
     for (id, work) in state.work().of_kind(WorkKind::Subscription) {

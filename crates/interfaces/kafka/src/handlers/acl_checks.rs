@@ -102,12 +102,14 @@ pub(super) async fn topic_name(
 ) -> Result<Option<TopicName>, ClientError> {
     use AclOperation::{Delete, Describe, Read, Write};
     let session = &call.session;
-    if session.local.uses_acls()
-        && let Some(name) = session
+    if session.local.uses_acls() {
+        let Some(name) = session
             .all_topic_names
             .name_of(session.node_client()?, id)
             .await?
-    {
+        else {
+            return Ok(None);
+        };
         let topic = AclTarget::Topic(name.as_str());
         let uses = [
             (Describe, topic),

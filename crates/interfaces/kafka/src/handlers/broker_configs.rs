@@ -2,13 +2,19 @@
 //! settings in its files.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use flotilla_client::Client;
+use flotilla_net::Conditions;
+use flotilla_types::limits::NAME_BYTES_MAX;
 
 use super::response_error::ResponseError;
 use crate::codec::errors::KafkaError;
 use crate::mapping::broker_settings::{can_be_ignored, with_cluster_default};
 use crate::mapping::topic_settings::{ClusterDefaults, Operation};
+
+/// How long `doctor` names a setting that was accepted and not stored.
+const REPORT_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A change of the defaults of the cluster, by our keys.
 #[derive(Default)]
@@ -71,7 +77,11 @@ impl BrokerChanges {
         previewed.map(drop).map_err(ResponseError::of_cluster)
     }
 
-    pub(super) async fn apply(self, client: &Client) -> Result<(), ResponseError> {
+    pub(super) async fn apply(
+        self,
+        client: &Client,
+        conditions: &Conditions,
+    ) -> Result<(), ResponseError> {
         if !self.is_empty() {
             let altered = client
                 .admin()
@@ -79,13 +89,11 @@ impl BrokerChanges {
                 .await;
             altered.map_err(ResponseError::of_cluster)?;
         }
-        if let Some(setting) = self.ignored.first() {
-            let count = self.ignored.len();
-            tracing::warn!(
-                setting,
-                count,
-                "ignored settings of a Kafka client for threads or Kerberos, which do not exist here"
-            );
+        for setting in &self.ignored {
+            let setting = &setting[..setting.floor_char_boundary(NAME_BYTES_MAX)];
+            let message =
+                format!("a Kafka client has set {setting} for brokers, which has no effect here");
+            conditions.raise_for("kafka-setting-ignored", setting, message, REPORT_DURATION);
         }
         Ok(())
     }

@@ -363,7 +363,7 @@ async fn change_broker(
     if only_validates {
         changes.validate(client).await
     } else {
-        changes.apply(client).await
+        changes.apply(client, &call.session.conditions).await
     }
 }
 

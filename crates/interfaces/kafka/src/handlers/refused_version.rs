@@ -18,7 +18,7 @@ pub(super) async fn report(call: &Call, refusal: &FatalRequestError) {
     }
     let host = call.session.address.ip();
     let client_id = &call.client_id[..call.client_id.floor_char_boundary(CLIENT_ID_SHOWN_BYTES)];
-    // Everyone can read the subject in `/health`, so it does not name the client.
+    // Subjects are not confidential, so this one does not name the client.
     let mut hasher = DefaultHasher::new();
     (host, client_id).hash(&mut hasher);
     let subject = format!("client {:08x}", hasher.finish() as u32);

@@ -79,7 +79,9 @@ pub(super) fn requirement(purpose: Purpose, action: Action, kind: Kind) -> Requi
         }
         (Purpose::DeleteRecords, Action::Describe, Kind::Topic) => needs(&[Delete]),
         (Purpose::DescribeConfigs, Action::Describe, _) => needs(&[DescribeConfigs]),
-        (Purpose::AlterConfigs, Action::Describe | Action::Alter, _) => needs(&[AlterConfigs]),
+        (Purpose::AlterConfigs, Action::Describe | Action::Alter, Kind::Topic | Kind::Group) => {
+            needs(&[AlterConfigs])
+        }
         // In Kafka, a denial of `Delete` does not prevent a shorter retention, and readers do not see transactions.
         (Purpose::AlterConfigs | Purpose::AlterClusterConfigs, Action::Delete, _)
         | (Purpose::DescribeTransactions, Action::Consume | Action::Delete, _) => {

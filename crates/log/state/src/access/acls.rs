@@ -16,7 +16,6 @@ use super::{AccessAction, AccessRule, Resource, ResourceKind};
 #[derive(Clone, Default)]
 pub struct Acls {
     by_user: BTreeMap<String, UserAcls>,
-    networks: BTreeSet<AclHost>,
 }
 
 #[derive(Clone, Default)]
@@ -24,6 +23,7 @@ struct UserAcls {
     /// By the stored name of their resource.
     literal: BTreeMap<String, Vec<Arc<AccessRule>>>,
     open: Vec<Arc<AccessRule>>,
+    networks: BTreeSet<AclHost>,
 }
 
 /// The result of a check, with the ACL that decides it.
@@ -41,9 +41,10 @@ impl Acls {
     }
 
     /// Whether a verdict for this address can differ from that for others.
-    pub fn name_address(&self, address: IpAddr) -> bool {
-        self.networks
-            .iter()
+    pub fn name_address(&self, principal: &Principal, address: IpAddr) -> bool {
+        self.users_for(principal)
+            .into_iter()
+            .flat_map(|user| &user.networks)
             .any(|network| network.contains(address))
     }
 
@@ -151,9 +152,27 @@ impl Acls {
     /// Whether an ACL allows writing to any topic whose name begins with `prefix`. Denials are not considered.
     pub(super) fn allow_writing_with_prefix(&self, principal: &Principal, prefix: &str) -> bool {
         self.for_topics(principal, AclOperation::Write)
-            .any(|(_, acl)| {
-                !acl.is_denial() && (acl.name().starts_with(prefix) || acl.matches_name(prefix))
-            })
+            .any(|(_, acl)| !acl.is_denial() && reaches(acl, prefix))
+    }
+
+    /// Whether the work of the caller, which has no host, could write to a topic with this prefix that is closed to the caller's host.
+    pub fn restrict_writing_by_host(&self, caller: &Principal, prefix: &str) -> bool {
+        let about = |principal: &Principal| -> Vec<&Acl> {
+            let acls = self
+                .for_topics(principal, AclOperation::Write)
+                .map(|(_, acl)| acl);
+            acls.filter(|acl| reaches(acl, prefix)).collect()
+        };
+        let here = about(caller);
+        let is_allowed_here = |acl: &Acl| {
+            here.iter()
+                .any(|own| !own.is_denial() && own.includes_names_of(acl))
+        };
+        here.iter()
+            .any(|acl| acl.is_denial() && acl.host() != AclHost::Any)
+            || about(&caller.without_context())
+                .into_iter()
+                .any(|acl| acl.host() != AclHost::Any && !is_allowed_here(acl))
     }
 
     /// Whether any ACL that allows applies to the principal.
@@ -165,10 +184,10 @@ impl Acls {
         let Some(user) = acl.user() else {
             return;
         };
-        if let AclHost::Network { .. } = acl.host() {
-            self.networks.insert(acl.host());
-        }
         let user = self.by_user.entry(user.to_owned()).or_default();
+        if let AclHost::Network { .. } = acl.host() {
+            user.networks.insert(acl.host());
+        }
         let rules = if acl.is_for_one_name() {
             user.literal.entry(acl.stored_name()).or_default()
         } else {
@@ -235,6 +254,11 @@ pub(super) const fn kind_of(resource_type: AclResourceType) -> Option<ResourceKi
         AclResourceType::TransactionalId => Some(ResourceKind::Transaction),
         AclResourceType::DelegationToken | AclResourceType::User => None,
     }
+}
+
+/// Whether the ACL is about any name with this prefix.
+fn reaches(acl: &Acl, prefix: &str) -> bool {
+    acl.name().starts_with(prefix) || acl.matches_name(prefix)
 }
 
 /// `None` for a certificate whose subject is not known.

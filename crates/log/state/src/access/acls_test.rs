@@ -209,3 +209,31 @@ fn any_topic_needs_an_allowance_that_no_denial_covers() {
         assert_eq!(verdict != AclVerdict::NoMatch, expected, "{denied}");
     }
 }
+
+#[test]
+fn work_cannot_write_what_the_host_of_its_creator_cannot() {
+    let rules = rules(&[
+        "User:a Write@10.0.0.0/24 Topic:shop.*",
+        "User:a Write@10.0.1.1 Topic:shop.news",
+        "User:a deny-Write@10.0.0.9 Topic:shop.ledger",
+    ]);
+    let restrict = |address| {
+        rules
+            .acls()
+            .restrict_writing_by_host(&caller(AclPurpose::OtherInterface, address), "shop.")
+    };
+    assert_eq!(
+        ["10.0.0.1", "10.0.0.9", "10.0.1.1"].map(restrict),
+        [false, true, true]
+    );
+}
+
+#[test]
+fn change_of_a_topic_gives_no_right_to_access() {
+    let rules = rules(&["User:a AlterConfigs Cluster:kafka-cluster"]);
+    assert!(!rules.allows(
+        &caller(AclPurpose::AlterConfigs, "10.0.0.1"),
+        Alter,
+        Resource::Access
+    ));
+}

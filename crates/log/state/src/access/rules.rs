@@ -103,7 +103,8 @@ impl AccessRules {
         }
     }
 
-    fn native_denial(
+    /// The same without the ACLs, for any other principal than a node.
+    pub fn native_denial(
         &self,
         principal: &Principal,
         action: AccessAction,

@@ -60,10 +60,10 @@ impl Authenticator for BrokerAuthenticator {
         async move { self.broker.get()?.time_left(token).await }.boxed()
     }
 
-    fn has_rules_for(&self, address: IpAddr) -> bool {
+    fn has_rules_for(&self, caller: &Principal, address: IpAddr) -> bool {
         self.broker
             .get()
-            .is_some_and(|broker| broker.has_rules_for(address))
+            .is_some_and(|broker| broker.has_rules_for(caller, address))
     }
 
     fn role_of(&self, caller: &Principal) -> Role {

@@ -369,6 +369,12 @@ fn check_metadata(leader: Option<NodeId>, own: NodeId) -> Check {
 
 /// `/health` needs no credentials, so the messages, which have addresses and paths, are left out.
 fn check_conditions(conditions: &[Condition]) -> Check {
+    // These are about clients. The node itself works.
+    const OF_CLIENTS: [&str; 2] = ["kafka-setting-ignored", "kafka-version-refused"];
+    let conditions: Vec<_> = conditions
+        .iter()
+        .filter(|condition| !OF_CLIENTS.contains(&condition.kind))
+        .collect();
     let names = conditions.iter().map(|one| match one.subject.as_str() {
         "" => one.kind.to_owned(),
         subject => format!("{} ({subject})", one.kind),
