@@ -19,7 +19,7 @@ use crate::support::topics::{FIRST, name, publish_with_ids};
 
 /// Timeout for a change to reach all nodes.
 const TIMEOUT: Duration = Duration::from_secs(20);
-const OWN: &str = "integrations.weather.data";
+pub(super) const OWN: &str = "integrations.weather.data";
 const OTHER: &str = "integrations.traffic.data";
 
 /// A cluster with authentication, and the key of its first administrator.
@@ -74,7 +74,7 @@ impl Guarded {
     }
 
     /// Publishes over HTTP through the node with this index.
-    async fn post(&self, number: usize, topic: &str, key: &str) -> HttpResponse {
+    pub(super) async fn post(&self, number: usize, topic: &str, key: &str) -> HttpResponse {
         let address = self.cluster.nodes()[number].http_address();
         let request = HttpRequest::post(format!("/publish/{topic}"), "over HTTP");
         let request = request.header("authorization", format!("Bearer {key}"));
@@ -323,12 +323,12 @@ async fn fetch_ends_when_access_is_revoked() {
 }
 
 /// Other nodes apply a new rule slightly later than the node that received it.
-async fn until_allowed(guarded: &Guarded, number: usize, key: &str) {
+pub(super) async fn until_allowed(guarded: &Guarded, number: usize, key: &str) {
     let allowed = async || (guarded.post(number, OWN, key).await.status == 200).then_some(());
     until("the rule counts", TIMEOUT, allowed).await;
 }
 
-async fn until_refused(guarded: &Guarded, number: usize, key: &str) {
+pub(super) async fn until_refused(guarded: &Guarded, number: usize, key: &str) {
     let refused = async || (guarded.post(number, OWN, key).await.status == 401).then_some(());
     until("the key is worthless", TIMEOUT, refused).await;
 }

@@ -9,6 +9,7 @@ mod neighbours;
 mod owners;
 mod quota_floods;
 mod quotas;
+mod routine_changes;
 mod teams;
 mod text_and_files;
 mod tls;

@@ -234,7 +234,7 @@ async fn every_node_applies_and_exports_manifests() {
         for node in cluster.nodes() {
             let manifests = ManifestsClient::new(RawNode::of(node).channel());
             let mut manifests = manifests.max_decoding_message_size(16 << 20);
-            let exported = manifests.export_manifest(v1::ExportManifestRequest {});
+            let exported = manifests.export_manifest(v1::ExportManifestRequest::default());
             let exported = exported.await.unwrap().into_inner();
             assert_eq!(exported.etag, applied.etag);
             assert_eq!(exported.manifest.unwrap().topics.len(), 100);

@@ -73,7 +73,7 @@ const DEPENDENCIES: &Rows<'_> = &[
     ("transforms", &["avro", "cdc-config", "json"]),
     ("worker", &["client", "types"]),
     // tools
-    ("cli", &["api-json", "archive", "batch", "cdc-config", "client", "codec", "config", "doctor", "encoding", "formats", "identity", "import", "json", "net", "schema", "selection", "types"]),
+    ("cli", &["api-json", "archive", "batch", "cdc-config", "client", "codec", "config", "doctor", "encoding", "formats", "identity", "import", "json", "net", "schema", "selection", "state", "types"]),
     ("import", &["batch", "cdc-config", "client", "config", "encoding", "net", "types"]),
     ("server", &["archive", "broker", "cdc", "cli", "client", "config", "encoding", "http", "ingress", "json", "kafka", "monitor", "net", "otlp", "push", "raft", "scheduler", "secrets", "storage", "text", "types"]),
 ];

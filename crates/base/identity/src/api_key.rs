@@ -51,9 +51,20 @@ impl ApiKey {
     ///
     /// Panics if the operating system provides no random numbers.
     pub fn generate() -> (Self, ApiKeyHash) {
+        let mut id = String::with_capacity(ID_CHARS);
+        push_random(&mut id, ID_ALPHABET, ID_CHARS);
+        Self::generate_with_id(&ApiKeyId(id))
+    }
+
+    /// Creates another secret for a key. The id is the salt for SCRAM, so one challenge serves both secrets.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the operating system provides no random numbers.
+    pub fn generate_with_id(id: &ApiKeyId) -> (Self, ApiKeyHash) {
         let mut text = Zeroizing::new(String::with_capacity(TEXT_BYTES));
         text.push_str(PREFIX);
-        push_random(&mut text, ID_ALPHABET, ID_CHARS);
+        text.push_str(id.as_str());
         text.push('_');
         push_random(&mut text, SECRET_ALPHABET, SECRET_CHARS);
         let checksum = checksum(&text);

@@ -37,7 +37,7 @@ pub enum ScramMechanism {
 /// What a server stores to check an API key or a user with SCRAM. It is not sufficient to authenticate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScramKey {
-    /// At most one for each mechanism.
+    /// At most one for each mechanism and secret. Those of one mechanism have the same salt.
     verifiers: Vec<ScramVerifier>,
 }
 
@@ -66,6 +66,8 @@ pub struct ScramRequest {
 pub struct ScramChallenge {
     request: ScramRequest,
     verifier: ScramVerifier,
+    /// For the old secret of a key during an overlap.
+    old_verifier: Option<ScramVerifier>,
     nonce: String,
     message: String,
 }
@@ -185,6 +187,13 @@ impl ScramKey {
 
     pub fn of_user(verifiers: Vec<ScramVerifier>) -> Self {
         Self { verifiers }
+    }
+
+    /// Also accepts the old secret of the same API key.
+    #[must_use]
+    pub fn with_old_secret(mut self, old: Self) -> Self {
+        self.verifiers.extend(old.verifiers);
+        self
     }
 
     /// The bytes to store beside the id of an API key.
@@ -338,11 +347,11 @@ impl ScramRequest {
         mechanism: ScramMechanism,
         key: ScramKey,
     ) -> Result<ScramChallenge, ScramError> {
-        let verifier = key
+        let mut verifiers = key
             .verifiers
             .into_iter()
-            .find(|one| one.mechanism == mechanism);
-        let verifier = verifier.ok_or(ScramError::OtherMechanism)?;
+            .filter(|verifier| verifier.mechanism == mechanism);
+        let verifier = verifiers.next().ok_or(ScramError::OtherMechanism)?;
         let mut random = [0; NONCE_BYTES];
         rand::fill(&mut random).expect("the system has randomness to give");
         let nonce = format!("{}{}", self.nonce, STANDARD.encode(random));
@@ -350,6 +359,7 @@ impl ScramRequest {
         Ok(ScramChallenge {
             request: self,
             verifier,
+            old_verifier: verifiers.next(),
             message: format!("r={nonce},s={salt},i={iterations}"),
             nonce,
         })
@@ -370,31 +380,31 @@ impl ScramChallenge {
         self.verifier.mechanism
     }
 
-    /// The part of the key that this exchange checks.
-    pub fn key(&self) -> ScramKey {
-        ScramKey::of_user(vec![self.verifier.clone()])
-    }
-
-    /// Checks the second message of the client, and returns the last message of the server.
+    /// Checks the second message of the client. Returns the last message of the server, and the part of the key that the
+    /// client has proved.
     ///
     /// # Errors
     ///
     /// The message is malformed or belongs to another exchange, or the client does not have the key.
-    pub fn verify(&self, message: &[u8]) -> Result<String, ScramError> {
+    pub fn verify(&self, message: &[u8]) -> Result<(String, ScramKey), ScramError> {
         let (signed, proof) = self
             .read(read_text(message)?)
             .ok_or(ScramError::Malformed)?;
         let exchanged = format!("{},{},{signed}", self.request.bare, self.message);
         let mechanism = self.mechanism();
-        let (stored_key, server_key) = self.verifier.digests.split_at(mechanism.hash_bytes());
-        let signature = mechanism.sign(stored_key, exchanged.as_bytes());
-        let pairs = proof.iter().zip(signature.as_ref());
-        let client_key = Zeroizing::new(pairs.map(|(a, b)| a ^ b).collect::<Vec<_>>());
-        let shown = mechanism.hash(&client_key);
-        constant_time::verify_slices_are_equal(shown.as_ref(), stored_key)
-            .map_err(|_| ScramError::WrongPassword)?;
-        let own = mechanism.sign(server_key, exchanged.as_bytes());
-        Ok(format!("v={}", STANDARD.encode(own)))
+        for verifier in std::iter::once(&self.verifier).chain(&self.old_verifier) {
+            let (stored_key, server_key) = verifier.digests.split_at(mechanism.hash_bytes());
+            let signature = mechanism.sign(stored_key, exchanged.as_bytes());
+            let pairs = proof.iter().zip(signature.as_ref());
+            let client_key = Zeroizing::new(pairs.map(|(a, b)| a ^ b).collect::<Vec<_>>());
+            let shown = mechanism.hash(&client_key);
+            if constant_time::verify_slices_are_equal(shown.as_ref(), stored_key).is_ok() {
+                let own = mechanism.sign(server_key, exchanged.as_bytes());
+                let proven = ScramKey::of_user(vec![verifier.clone()]);
+                return Ok((format!("v={}", STANDARD.encode(own)), proven));
+            }
+        }
+        Err(ScramError::WrongPassword)
     }
 
     /// The message without its proof, and the proof.
@@ -439,6 +449,7 @@ mod tests {
                     .into(),
                 salt: salt.into(),
             },
+            old_verifier: None,
             nonce: NONCE.to_owned(),
             message: format!("r={NONCE},s={SALT},i=4096"),
         }
@@ -448,7 +459,7 @@ mod tests {
     fn the_example_of_the_standard_is_accepted_only_with_its_password() {
         let message = format!("c=biws,r={NONCE},p={PROOF}");
         assert_eq!(
-            example("pencil").verify(message.as_bytes()).unwrap(),
+            example("pencil").verify(message.as_bytes()).unwrap().0,
             "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="
         );
         let refused = example("pen").verify(message.as_bytes());
@@ -459,9 +470,28 @@ mod tests {
     }
 
     #[test]
+    fn either_secret_is_accepted_and_only_that_one_is_proved() {
+        let key = |password: &str| ScramKey::of_user(vec![example(password).verifier]);
+        let message = format!("c=biws,r={NONCE},p={PROOF}");
+        for (new, old) in [("pen", "pencil"), ("pencil", "pen")] {
+            let both = key(new).with_old_secret(key(old));
+            let mut challenge = example(new)
+                .request
+                .challenge(ScramMechanism::Sha256, both)
+                .unwrap();
+            challenge.nonce = example(new).nonce;
+            challenge.message = example(new).message;
+            let (reply, proven) = challenge.verify(message.as_bytes()).unwrap();
+            assert_eq!(reply, "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
+            assert!(key("pencil").includes(&proven));
+            assert!(!key("pen").includes(&proven));
+        }
+    }
+
+    #[test]
     fn proof_of_another_exchange_is_refused() {
         let first = example("pencil");
-        let key = first.key();
+        let key = ScramKey::of_user(vec![first.verifier.clone()]);
         let other = first
             .request
             .challenge(ScramMechanism::Sha256, key)

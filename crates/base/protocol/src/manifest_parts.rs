@@ -38,6 +38,8 @@ impl v1::Manifest {
         let sizes = sizes.chain(subscriptions.map(subscription_size));
         let quotas = self.quotas.iter().flat_map(|all| &all.quotas);
         let sizes = sizes.chain(quotas.map(quota_size));
+        let rules = self.rules.iter().flat_map(|all| &all.rules);
+        let sizes = sizes.chain(rules.map(|rule| ITEM_BYTES + rule.len()));
         sizes.chain(connectors.map(connector_size)).sum()
     }
 
@@ -51,6 +53,9 @@ impl v1::Manifest {
         if let Some(more) = part.connectors {
             let all = self.connectors.get_or_insert_default();
             all.connectors.extend(more.connectors);
+        }
+        if let Some(more) = part.rules {
+            self.rules.get_or_insert_default().rules.extend(more.rules);
         }
         if let Some(more) = part.quotas {
             let all = self.quotas.get_or_insert_default();
@@ -96,6 +101,13 @@ impl v1::ApplyManifestRequest {
             let parts = divide(all.quotas, quota_size).into_iter();
             manifests.extend(parts.map(|quotas| v1::Manifest {
                 quotas: Some(v1::QuotaSpecs { quotas }),
+                ..v1::Manifest::default()
+            }));
+        }
+        if let Some(all) = whole.rules {
+            let parts = divide(all.rules, |rule| ITEM_BYTES + rule.len()).into_iter();
+            manifests.extend(parts.map(|rules| v1::Manifest {
+                rules: Some(v1::RuleSpecs { rules }),
                 ..v1::Manifest::default()
             }));
         }

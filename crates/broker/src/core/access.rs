@@ -83,6 +83,13 @@ impl Node {
             return Ok(());
         };
         origin.valid_until().check(self.now())?;
+        if let Some(secret) = origin.valid_until().secret() {
+            if authenticator.accepts_secret(origin.caller(), &secret) {
+                return Ok(());
+            }
+            let message = "the API key was deleted or rotated: use another one";
+            return Err(ApiError::new(ErrorCode::Unauthenticated, message));
+        }
         // The node that authenticated the caller decides. Other nodes may not know a new key yet.
         if !origin.is_node() && authenticator.has_lost_key(origin.caller()) {
             Err(ApiError::new(
@@ -331,7 +338,7 @@ impl Node {
         let holder = holder.map_err(|error| errors::invalid(error.to_string()))?;
         if self.may_everything(&holder) && !self.may_everything(origin.caller()) {
             let message = format!(
-                "{holder} is an administrator: only an administrator can create or delete its key, or change its passwords"
+                "{holder} is an administrator: only an administrator can create, rotate or delete its key, or change its passwords"
             );
             return Err(ApiError::new(ErrorCode::PermissionDenied, message));
         }

@@ -191,6 +191,7 @@ pub(crate) fn from_metadata_rejection(rejection: &MetadataRejection) -> ApiError
         }
         MetadataRejection::InvalidReplicationFactor { .. } => "use a number in that range",
         MetadataRejection::KeyExists { .. } => "use another name, or delete the existing key first",
+        MetadataRejection::KeyChanged { .. } => "look at `flotilla key list` before you try again",
         MetadataRejection::KeyIdTaken { .. } => "retry the request to get a new id",
         MetadataRejection::NodeRemoved { .. } => {
             "start the machine with an empty data directory and a new node id"

@@ -228,6 +228,7 @@ fn subject_of(state: &MetadataState, command: &MetadataCommand) -> Subject {
         | Command::KafkaAdmin(KafkaAdminCommand::ConfigureGroup { .. }) => Subject::Content,
         Command::ChangeAccess { .. }
         | Command::AddKey { .. }
+        | Command::ReplaceKey { .. }
         | Command::RemoveKey { .. }
         | Command::Quotas(_)
         | Command::KafkaAdmin(_) => Subject::Settings,

@@ -50,7 +50,8 @@ pub use crate::administration::{
     MovedOffset, RecordLoss, RecoveredPartition, Recovery, TopicRecoveries,
 };
 pub use crate::administration::{
-    Quota, QuotaChange, QuotaChanges, QuotaOptions, QuotaUpdate, QuotaUsage, QuotaUse, StoredItem,
+    Quota, QuotaChange, QuotaChanges, QuotaOptions, QuotaUpdate, QuotaUsage, QuotaUse, RuleChanges,
+    StoredItem,
 };
 pub use crate::administration::{RedriveOutcome, RequestDetails, RequestOutcome, RewindOutcome};
 pub use crate::administration::{TransactionDescription, TransactionState, TransactionSummary};

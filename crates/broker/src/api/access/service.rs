@@ -35,7 +35,7 @@ impl AccessService {
     }
 
     /// Proposes a change and waits until this node has applied it. Other nodes may apply it slightly later.
-    async fn change(&self, command: &MetadataCommand) -> Result<Accepted, ApiError> {
+    pub(super) async fn change(&self, command: &MetadataCommand) -> Result<Accepted, ApiError> {
         self.node.refuse_when_stopping()?;
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let proposed = self.node.propose(command, deadline).await?;
@@ -169,6 +169,7 @@ impl AccessService {
                 scram: keeps_scram.then(|| ScramDigests::new(&ScramKey::of(&key).digests())),
                 passwords: BTreeMap::new(),
                 created_at: self.node.now(),
+                old_secret: None,
             },
         };
         self.change(&command).await?;
@@ -401,10 +402,12 @@ impl LocalCall for v1::ListKeysRequest {
     ) -> Result<Self::Response, ApiError> {
         majority::note_if_missing(&service.node, RaftGroupId::METADATA, &origin);
         let state = service.node.state();
+        let now = service.node.now();
         let keys = state.access_keys().iter().map(|key| v1::AccessKey {
             name: key.name.to_string(),
             id: key.id.to_string(),
             created_at_ms: key.created_at.as_millis(),
+            overlap_ends_at_ms: key.overlap(now).map(|old| old.expires_at.as_millis()),
         });
         Ok(v1::ListKeysResponse {
             keys: keys.collect(),

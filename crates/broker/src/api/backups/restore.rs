@@ -201,6 +201,13 @@ async fn require_level_for(
     request: &v1::BeginRestoreRequest,
     saved: &MetadataState,
 ) -> Result<(), ApiError> {
+    if saved
+        .access_keys()
+        .iter()
+        .any(|key| key.old_secret.is_some())
+    {
+        node.require_key_rotation().await?;
+    }
     if saved.uses_subjects() {
         node.require_subjects().await?;
     }

@@ -140,6 +140,7 @@ fn new_user(
         scram: None,
         passwords: BTreeMap::from([(mechanism.number(), ScramDigests::new(&verifier.to_bytes()))]),
         created_at: node.now(),
+        old_secret: None,
     })
 }
 

@@ -41,6 +41,9 @@ pub(super) fn allow_names(
 ) -> Result<(), ApiError> {
     node.require_some_rule(origin)?;
     let describe = |resource| node.allow(origin, AccessAction::Describe, resource);
+    if manifest.rules.is_some() {
+        describe(Resource::Access)?;
+    }
     for topic in &manifest.topics {
         if TopicName::parse(&topic.name).is_ok() {
             describe(Resource::Topic(&topic.name))?;

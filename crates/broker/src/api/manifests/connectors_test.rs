@@ -45,6 +45,7 @@ fn manifest(topics: &[&str], connectors: &[v1::ConnectorSpec]) -> v1::Manifest {
         topics: topics.iter().map(|name| spec(name)).collect(),
         subscriptions: None,
         quotas: None,
+        rules: None,
         connectors: Some(v1::ConnectorSpecs {
             connectors: connectors.to_vec(),
         }),

@@ -6,6 +6,7 @@ use flotilla_protocol::{ApiError, v1};
 use flotilla_state::metadata::{MetadataState, Topic, Work, WorkId, WorkKind};
 use flotilla_types::TopicName;
 
+use super::access_rules::RulePlan;
 use super::plan::{Change, ChangeKind, Field, Plan};
 use super::quotas::QuotaChange;
 use super::work::WorkChange;
@@ -21,6 +22,8 @@ pub(super) struct Versions {
     pub(super) work: Option<u64>,
     /// 0 if there has never been a quota.
     pub(super) quotas: u64,
+    /// Only for a manifest with access rules, so that a change of rules does not disturb other manifests.
+    pub(super) access: Option<u64>,
 }
 
 impl Versions {
@@ -30,6 +33,14 @@ impl Versions {
             topics: state.topics_version(),
             work: work.max(),
             quotas: state.quotas().version(),
+            access: None,
+        }
+    }
+
+    pub(super) fn with_access(state: &MetadataState) -> Self {
+        Self {
+            access: Some(state.access_version()),
+            ..Self::of(state)
         }
     }
 
@@ -38,6 +49,10 @@ impl Versions {
         let etag = match self.work {
             None => self.topics.to_string(),
             Some(work) => format!("{}-{work}", self.topics),
+        };
+        let etag = match self.access {
+            None => etag,
+            Some(access) => format!("{etag}-a{access}"),
         };
         match self.quotas {
             0 => etag,
@@ -82,6 +97,7 @@ pub(super) fn write_manifest(state: &MetadataState) -> Result<v1::Manifest, ApiE
         topics: state.public_topics().map(spec).collect(),
         // They depend on the rights of the caller.
         quotas: None,
+        rules: None,
         subscriptions: Some(v1::SubscriptionSpecs {
             subscriptions: subscriptions.collect::<Result<_, _>>()?,
         }),
@@ -155,6 +171,7 @@ pub(super) fn write_plan(plan: Plan, versions: Versions) -> v1::ApplyManifestRes
             .map(QuotaChange::to_message)
             .collect(),
         unchanged_quotas: Some(plan.quotas.unchanged),
+        rule_changes: plan.access_rules.as_ref().map(RulePlan::to_message),
     }
 }
 

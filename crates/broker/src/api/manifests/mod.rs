@@ -15,6 +15,7 @@
 //! databases.
 
 mod access;
+mod access_rules;
 mod connectors;
 #[cfg(test)]
 mod connectors_test;

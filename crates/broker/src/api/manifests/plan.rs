@@ -13,6 +13,7 @@ use flotilla_state::metadata::{
 };
 use flotilla_types::{Timestamp, TopicName};
 
+use super::access_rules::RulePlan;
 use super::connectors::kept_topics;
 use super::factors::change_factors;
 use super::messages::Versions;
@@ -48,6 +49,8 @@ pub(super) struct Plan {
     /// Number of connectors that the manifest names and that are unchanged.
     pub(super) unchanged_connectors: u32,
     pub(super) quotas: QuotaPlan,
+    /// `None` if the manifest has no list of access rules.
+    pub(super) access_rules: Option<RulePlan>,
 }
 
 /// Options for applying a manifest.
@@ -110,7 +113,10 @@ impl Plan {
         wanted: &Wanted,
         rules: &Rules<'_>,
     ) -> Result<Self, ApiError> {
-        let before = Versions::of(state);
+        let before = match wanted.access_rules {
+            Some(_) => Versions::with_access(state),
+            None => Versions::of(state),
+        };
         let mut plan = Self {
             before,
             after: before,
@@ -122,6 +128,7 @@ impl Plan {
             unchanged_subscriptions: 0,
             unchanged_connectors: 0,
             quotas: QuotaPlan::default(),
+            access_rules: None,
         };
         let mut rehearsal = state.clone();
         if rules.prune {
@@ -165,14 +172,26 @@ impl Plan {
         plan.match_connectors(wanted, rules, &mut rehearsal)?;
         plan.work_changes.sort_by(|a, b| a.id.cmp(&b.id));
         plan.match_quotas(wanted, rules.prune, &mut rehearsal)?;
+        if let Some(named) = &wanted.access_rules {
+            let changes = RulePlan::make(state.access_rules(), named, rules.prune);
+            let commands = changes.commands();
+            rehearse(&commands, &mut rehearsal)?;
+            plan.commands.extend(commands);
+            plan.access_rules = Some(changes);
+        }
         let concerns_topics = |command: &MetadataCommand| {
             !matches!(
                 command,
-                MetadataCommand::Work(_) | MetadataCommand::Quotas(_)
+                MetadataCommand::Work(_)
+                    | MetadataCommand::Quotas(_)
+                    | MetadataCommand::ChangeAccess { .. }
             )
         };
         plan.after = Versions {
             topics: before.topics + u64::from(plan.commands.iter().any(concerns_topics)),
+            access: before
+                .access
+                .map(|version| version + u64::from(rehearsal.access_version() != version)),
             ..Versions::of(&rehearsal)
         };
         Ok(plan)

@@ -376,3 +376,27 @@ proptest! {
         prop_assert_eq!(write_manifest(&copy).unwrap(), exported);
     }
 }
+
+#[test]
+fn rules_change_only_the_etag_of_manifests_with_rules() {
+    let mut state = cluster();
+    let plain = Versions::of(&state);
+    for (team, options, total) in [("a", KEEP, 300), ("b", KEEP, 600), ("b", PRUNE, 300)] {
+        let rules = (0..300)
+            .map(|number| format!("key:{team} publish topic:t{number}"))
+            .collect();
+        let manifest = v1::Manifest {
+            rules: Some(v1::RuleSpecs { rules }),
+            ..v1::Manifest::default()
+        };
+        let plan = Plan::make(&state, &Wanted::read(manifest).unwrap(), &options).unwrap();
+        assert_eq!(
+            state.apply(&plan.command()).outcome,
+            MetadataOutcome::DoneTogether
+        );
+        assert_eq!(state.access_rules().len(), total);
+        assert_eq!(plan.after, Versions::with_access(&state));
+        assert_ne!(plan.after.to_etag(), plan.before.to_etag());
+        assert_eq!(Versions::of(&state), plain);
+    }
+}

@@ -114,6 +114,9 @@ impl ManifestService {
             }
             self.check_quotas(&mut plan, &wanted, request.dry_run, origin)
                 .await?;
+            if let Some(rules) = &plan.access_rules {
+                rules.check(&self.node, origin, request.dry_run).await?;
+            }
             if request.dry_run || plan.commands.is_empty() {
                 let before = plan.before;
                 return Ok(write_plan(plan, before));
@@ -340,10 +343,24 @@ impl LocalCall for v1::ExportManifestRequest {
         let mut manifest = write_manifest(&state)?;
         let is_partial = access::retain_visible(&service.node, &origin, &mut manifest);
         manifest.quotas = super::quotas::export(&service.node, &origin, &state);
+        let versions = if self.with_rules {
+            service
+                .node
+                .allow(&origin, AccessAction::Describe, Resource::Access)?;
+            let rules = state
+                .access_rules()
+                .iter()
+                .map(ToString::to_string)
+                .collect();
+            manifest.rules = Some(v1::RuleSpecs { rules });
+            Versions::with_access(&state)
+        } else {
+            Versions::of(&state)
+        };
         refuse_large_export(&manifest)?;
         Ok(v1::ExportManifestResponse {
             manifest: Some(manifest),
-            etag: Versions::of(&state).to_etag(),
+            etag: versions.to_etag(),
             cluster_id: service.node.peers.cluster().to_string(),
             is_partial,
         })
@@ -399,13 +416,16 @@ fn refuse_other_cluster(expected: &str, ours: ClusterId) -> Result<(), ApiError>
 }
 
 fn refuse_other_etag(expected: &str, state: &MetadataState) -> Result<(), ApiError> {
-    if expected.is_empty() || expected == Versions::of(state).to_etag() {
+    if expected.is_empty()
+        || expected == Versions::of(state).to_etag()
+        || expected == Versions::with_access(state).to_etag()
+    {
         return Ok(());
     }
     Err(ApiError::new(
         ErrorCode::VersionConflict,
-        "topics, subscriptions, connectors or quotas have changed since this etag: repeat the dry run, and use the etag that it \
-         returns",
+        "topics, subscriptions, connectors, quotas, rules or keys have changed since this etag: repeat the dry run, and use the \
+         etag that it returns",
     ))
 }
 
@@ -446,6 +466,12 @@ fn refuse_large_export(manifest: &v1::Manifest) -> Result<(), ApiError> {
 
 /// The changes of a manifest are known only from its response. `None` if there were none.
 fn applied_changes(change: Change, applied: &v1::ApplyManifestResponse) -> Option<Change> {
+    let change = match &applied.rule_changes {
+        Some(rules) => change
+            .with_list("grant", &rules.granted)
+            .with_list("revoke", &rules.revoked),
+        None => change,
+    };
     let topics = applied.changes.iter();
     let topics = topics.map(|one| ("topic", &one.topic, one.kind()));
     let subscriptions = applied.subscription_changes.iter();

@@ -34,6 +34,7 @@ fn manifest(topics: &[&str], subscriptions: &[v1::SubscriptionSpec]) -> v1::Mani
         }),
         connectors: None,
         quotas: None,
+        rules: None,
     }
 }
 

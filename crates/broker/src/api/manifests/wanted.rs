@@ -10,12 +10,14 @@ use flotilla_config::{
 use flotilla_config::{subscription_spelling, topic_spelling};
 use flotilla_protocol::topics::parse_config;
 use flotilla_protocol::{ApiError, v1};
+use flotilla_state::access::AccessRule;
 use flotilla_state::limits::WORK_CONFIG_BYTES_MAX;
 use flotilla_state::metadata::{WorkId, WorkKind};
 use flotilla_types::limits::MANIFEST_TOPICS_MAX;
 use flotilla_types::{ErrorCode, TopicName, WorkName};
 
 use super::work::about;
+use crate::api::access::read_rules;
 use crate::api::connectors;
 use crate::api::quotas::read_quotas;
 use crate::core::errors;
@@ -30,6 +32,8 @@ pub(super) struct Wanted {
     pub(super) connectors: Option<BTreeMap<WorkName, WantedConnector>>,
     /// `None`: quotas are unchanged.
     pub(super) quotas: Option<BTreeMap<QuotaSubject, QuotaLimits>>,
+    /// `None`: access rules are unchanged.
+    pub(super) access_rules: Option<Vec<AccessRule>>,
 }
 
 /// The specified state of a topic.
@@ -95,6 +99,10 @@ impl Wanted {
             subscriptions: subscriptions.transpose()?,
             connectors: connectors.transpose()?,
             quotas: (manifest.quotas.map(|specs| read_quotas(specs.quotas))).transpose()?,
+            access_rules: manifest
+                .rules
+                .map(|specs| read_rules(&specs.rules))
+                .transpose()?,
         })
     }
 }

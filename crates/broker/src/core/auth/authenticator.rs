@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_identity::{
-    ApiKey, ApiKeyError, ApiKeyHash, ApiKeyId, Finding, Issuers, IssuersError, ScramKey,
-    ScramMechanism, ScramVerifier, TokenRefused, VerifiedToken,
+    ApiKey, ApiKeyError, ApiKeyId, Finding, Issuers, IssuersError, ScramKey, ScramMechanism,
+    ScramVerifier, TokenRefused, VerifiedToken,
 };
 use flotilla_protocol::ApiError;
-use flotilla_state::access::AccessKey;
+use flotilla_state::access::{AccessKey, KeyHash};
 use flotilla_state::metadata::MetadataState;
 use flotilla_types::kafka_user::{SUBJECT_CLAIM, percent_encode};
 use flotilla_types::{
@@ -80,9 +80,7 @@ impl Authenticator {
         credentials: CallerCredentials<'_>,
     ) -> Result<(Principal, ValidUntil), ApiError> {
         match (credentials.token, credentials.certificate) {
-            (Some(key), _) if key.starts_with(KEY_PREFIX) => {
-                Ok((self.identify_key(key)?, ValidUntil::FOREVER))
-            }
+            (Some(key), _) if key.starts_with(KEY_PREFIX) => self.identify_key(key),
             (Some(token), _) => match self.issuers.verify(token).await {
                 Ok(verified) => Ok((
                     principal_of(&verified)?,
@@ -128,6 +126,16 @@ impl Authenticator {
         Some(Duration::from_millis(u64::try_from(left).unwrap_or(0)))
     }
 
+    /// Whether the API key of the caller exists, and still accepts this secret.
+    pub(crate) fn accepts_secret(&self, caller: &Principal, secret: &KeyHash) -> bool {
+        let Ok(name) = KeyName::parse(caller.name()) else {
+            return false;
+        };
+        let state = self.state.borrow();
+        let key = state.access_keys().named(&name);
+        key.is_some_and(|key| key.accepts(secret, self.clock.now()))
+    }
+
     /// Whether the API key of the caller was deleted.
     pub(crate) fn has_lost_key(&self, caller: &Principal) -> bool {
         if caller.kind() != PrincipalKind::Key || caller.name() == BOOTSTRAP {
@@ -163,10 +171,20 @@ impl Authenticator {
                 "the API key {name} was created before the cluster supported SCRAM: use the mechanism PLAIN, or create the key again"
             ))
         })?;
+        let key = match self.old_scram_key(known) {
+            Some(old) => key.with_old_secret(old),
+            None => key,
+        };
         Ok((known.principal(), key))
     }
 
-    fn identify_key(&self, credentials: &str) -> Result<Principal, ApiError> {
+    fn old_scram_key(&self, key: &AccessKey) -> Option<ScramKey> {
+        let digests = key.overlap(self.clock.now())?.scram.as_ref()?;
+        let id = ApiKeyId::parse(key.id.as_str()).ok()?;
+        ScramKey::from_parts(&id, digests.as_bytes())
+    }
+
+    fn identify_key(&self, credentials: &str) -> Result<(Principal, ValidUntil), ApiError> {
         let unknown = |reason: &str| {
             let message = format!("unknown API key: {reason}");
             ApiError::new(ErrorCode::Unauthenticated, message)
@@ -181,7 +199,7 @@ impl Authenticator {
             && bootstrap.id == key.id()
         {
             return if bootstrap.hash.verify(&key) {
-                named(PrincipalKind::Key, BOOTSTRAP)
+                Ok((named(PrincipalKind::Key, BOOTSTRAP)?, ValidUntil::FOREVER))
             } else {
                 Err(unknown("its secret does not match"))
             };
@@ -192,10 +210,12 @@ impl Authenticator {
             let refusal = unknown("it was deleted or never existed");
             return Err(doubt_refusal(is_registered, refusal));
         };
-        if ApiKeyHash::from_bytes(*known.hash.as_bytes()).verify(&key) {
-            Ok(known.principal())
+        let secret = KeyHash::new(*key.hash().as_bytes());
+        if known.accepts(&secret, self.clock.now()) {
+            Ok((known.principal(), ValidUntil::replaced(secret)))
         } else {
-            Err(unknown("its secret does not match"))
+            let refusal = unknown("its secret does not match: the key may have been rotated");
+            Err(doubt_refusal(is_registered, refusal))
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Expiry of credentials. A call may last longer than its credentials are valid.
 
 use flotilla_protocol::ApiError;
+use flotilla_state::access::KeyHash;
 use flotilla_types::{ErrorCode, Timestamp};
 
 /// Tolerance for expired tokens, because the clocks of issuers and nodes differ.
@@ -8,14 +9,36 @@ const LEEWAY_MS: u64 = 60_000;
 
 /// When credentials expire, if they do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ValidUntil(Option<Timestamp>);
+pub(crate) struct ValidUntil {
+    end: Option<Timestamp>,
+    /// Only the node that has authenticated the caller knows it.
+    secret: Option<KeyHash>,
+}
 
 impl ValidUntil {
     /// The credentials do not expire, but can be revoked.
-    pub(crate) const FOREVER: Self = Self(None);
+    pub(crate) const FOREVER: Self = Self {
+        end: None,
+        secret: None,
+    };
 
     pub(crate) const fn at(end: Timestamp) -> Self {
-        Self(Some(end))
+        Self {
+            end: Some(end),
+            secret: None,
+        }
+    }
+
+    /// Until the API key of the caller no longer accepts this secret.
+    pub(super) const fn replaced(secret: KeyHash) -> Self {
+        Self {
+            end: None,
+            secret: Some(secret),
+        }
+    }
+
+    pub(crate) const fn secret(self) -> Option<KeyHash> {
+        self.secret
     }
 
     /// For the expiry of a token, which another node may check with a slower clock.
@@ -27,12 +50,12 @@ impl ValidUntil {
     }
 
     pub(crate) const fn end(self) -> Option<Timestamp> {
-        self.0
+        self.end
     }
 
     /// Fails if the credentials have expired.
     pub(crate) fn check(self, now: Timestamp) -> Result<(), ApiError> {
-        match self.0 {
+        match self.end {
             Some(end) if now > end => Err(ApiError::new(
                 ErrorCode::Unauthenticated,
                 "the token or certificate has expired: use a new one",

@@ -27,6 +27,8 @@ pub(crate) const OWNERS_LEVEL: FormatLevel = FormatLevel::new(2);
 pub(crate) const PUSH_OPTIONS_LEVEL: FormatLevel = FormatLevel::new(2);
 /// From this format level on, a subscription can be a queue.
 const QUEUES_LEVEL: FormatLevel = FormatLevel::new(3);
+/// From this format level on, a key can get another secret.
+const KEY_ROTATION_LEVEL: FormatLevel = FormatLevel::new(4);
 /// From this format level on, a subscription can decode its records.
 const DECODING_LEVEL: FormatLevel = FormatLevel::new(3);
 /// From this format level on, a queue can have `max_in_flight` and `save_expiring_unused`.
@@ -89,6 +91,14 @@ impl Node {
     /// Like [`Self::require_level`] for [`OWNERS_LEVEL`], with an error that clients do not retry until their deadline.
     pub(crate) async fn require_owners(&self, feature: &str) -> Result<(), ApiError> {
         let required = self.require_level(OWNERS_LEVEL, feature).await;
+        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    }
+
+    /// The same for [`KEY_ROTATION_LEVEL`].
+    pub(crate) async fn require_key_rotation(&self) -> Result<(), ApiError> {
+        let required = self
+            .require_level(KEY_ROTATION_LEVEL, "the rotation of keys")
+            .await;
         required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
     }
 
@@ -180,7 +190,7 @@ impl Node {
 
     /// Refuses a command with a setting that some nodes do not support. These nodes would refuse it when they
     /// apply it, and then have different topics than the others.
-    pub(super) async fn refuse_later_settings(
+    pub(crate) async fn refuse_later_settings(
         &self,
         command: &MetadataCommand,
     ) -> Result<(), ApiError> {
@@ -268,10 +278,20 @@ pub(crate) fn leave_out_default_in_flight(
     settings
 }
 
+/// The commands directly inside this one.
+fn nested(command: &MetadataCommand) -> &[MetadataCommand] {
+    match command {
+        MetadataCommand::Together { commands, .. } => commands,
+        MetadataCommand::Part(part) => &part.commands,
+        MetadataCommand::OnBehalf(request) => std::slice::from_ref(&request.command),
+        _ => &[],
+    }
+}
+
 /// Earlier releases cannot read such a rule, even if it is revoked.
 fn has_rules_for_owners(command: &MetadataCommand) -> bool {
     let MetadataCommand::ChangeAccess { grant, revoke } = command else {
-        return false;
+        return nested(command).iter().any(has_rules_for_owners);
     };
     let mut kinds = grant
         .iter()
@@ -334,6 +354,9 @@ fn later_feature_of_subjects(command: &MetadataCommand) -> Option<&'static str> 
 }
 
 fn uses_kafka_security(command: &MetadataCommand) -> bool {
+    if nested(command).iter().any(uses_kafka_security) {
+        return true;
+    }
     match command {
         MetadataCommand::ChangeAccess { grant, revoke } => {
             grant.iter().chain(revoke).any(|rule| rule.acl().is_some())
@@ -347,6 +370,9 @@ fn uses_kafka_security(command: &MetadataCommand) -> bool {
 }
 
 fn has_denials(command: &MetadataCommand) -> bool {
+    if nested(command).iter().any(has_denials) {
+        return true;
+    }
     matches!(command, MetadataCommand::ChangeAccess { grant, revoke }
         if grant.iter().chain(revoke).any(AccessRule::is_denial))
 }
@@ -399,6 +425,22 @@ mod tests {
     use flotilla_types::TopicName;
 
     use super::*;
+
+    #[test]
+    fn rules_are_found_inside_other_commands() {
+        let grant = vec![AccessRule::parse("key:a deny-use secret:b").unwrap()];
+        let commands = vec![MetadataCommand::ChangeAccess {
+            grant,
+            revoke: Vec::new(),
+        }];
+        let together = MetadataCommand::Together {
+            topics_version: 0,
+            commands,
+        };
+        assert!(has_denials(&together));
+        assert!(has_rules_for_owners(&together));
+        assert!(!uses_kafka_security(&together));
+    }
 
     #[test]
     fn later_settings_are_found_in_every_command() {

@@ -51,11 +51,11 @@ pub(crate) async fn step(session: &Session, message: &[u8]) -> Result<String, Cl
             return Ok(reply);
         }
         Expected::Proof(challenge) => {
-            let reply = challenge.verify(message).map_err(scram_refused)?;
+            let (reply, proven) = challenge.verify(message).map_err(scram_refused)?;
             let name = challenge.user().into();
             (
                 Mechanism::Scram(challenge.mechanism()),
-                Credentials::Proven(name, challenge.key()),
+                Credentials::Proven(name, proven),
                 reply,
             )
         }

@@ -36,6 +36,16 @@ pub struct AccessKey {
     /// no secret matches its hash. An API key has none. From format level 2 on.
     pub passwords: BTreeMap<u8, ScramDigests>,
     pub created_at: Timestamp,
+    /// It stays here after it has expired: see [`Self::overlap`]. From format level 4 on.
+    pub old_secret: Option<Box<OldSecret>>,
+}
+
+/// The secret that a key had before its last rotation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OldSecret {
+    pub hash: KeyHash,
+    pub scram: Option<ScramDigests>,
+    pub expires_at: Timestamp,
 }
 
 /// All keys of a cluster. Names and IDs are unique.
@@ -89,6 +99,26 @@ impl ScramDigests {
 }
 
 impl AccessKey {
+    /// The old secret, while it is accepted.
+    pub fn overlap(&self, now: Timestamp) -> Option<&OldSecret> {
+        self.old_secret
+            .as_deref()
+            .filter(|old| now < old.expires_at)
+    }
+
+    /// Whether the secret with this hash is accepted.
+    pub fn accepts(&self, shown: &KeyHash, now: Timestamp) -> bool {
+        self.hash.matches(shown.as_bytes())
+            || self
+                .overlap(now)
+                .is_some_and(|old| old.hash.matches(shown.as_bytes()))
+    }
+
+    /// Whether both are one key, apart from rotations.
+    pub fn is_same_key(&self, other: &Self) -> bool {
+        self.id == other.id && self.passwords == other.passwords
+    }
+
     /// The principal of a caller with this key.
     pub fn principal(&self) -> Principal {
         Principal::named(PrincipalKind::Key, self.name.as_str())

@@ -34,7 +34,7 @@ mod rules_test;
 pub use acls::{AclVerdict, Acls};
 pub use action::AccessAction;
 pub use explanation::{Explanation, Miss, NearRule};
-pub use keys::{AccessKey, AccessKeys, KeyHash, KeyId, KeyIdError, ScramDigests};
+pub use keys::{AccessKey, AccessKeys, KeyHash, KeyId, KeyIdError, OldSecret, ScramDigests};
 pub use name_pattern::NamePattern;
 pub use native_rule::NativeRule;
 pub use principal_pattern::PrincipalPattern;

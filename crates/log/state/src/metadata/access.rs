@@ -62,6 +62,24 @@ impl MetadataState {
         Ok((MetadataOutcome::KeyAdded, Some(MetadataChange::Access)))
     }
 
+    /// Repeating the command is not an error.
+    pub(super) fn replace_key(&mut self, before: &AccessKey, after: &AccessKey) -> Effect {
+        let name = before.name.clone();
+        let Some(known) = self.access_keys.named(&name) else {
+            return Err(MetadataRejection::UnknownKey { name });
+        };
+        if known == after {
+            return Ok((MetadataOutcome::KeyAdded, None));
+        }
+        if known != before || known.name != after.name || known.id != after.id {
+            return Err(MetadataRejection::KeyChanged { name });
+        }
+        let keys = Arc::make_mut(&mut self.access_keys);
+        keys.remove(&name);
+        keys.add(after.clone());
+        Ok((MetadataOutcome::KeyAdded, Some(MetadataChange::Access)))
+    }
+
     /// Access rules for the key are kept. They apply to a new key with the same name.
     pub(super) fn remove_key(&mut self, name: &KeyName) -> Effect {
         if self.access_keys.named(name).is_none() {

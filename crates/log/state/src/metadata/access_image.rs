@@ -9,7 +9,9 @@ use minicbor::{Decode, Encode};
 use super::MetadataState;
 use super::image::{self, ensure};
 use crate::DecodeError;
-use crate::access::{AccessKey, AccessKeys, AccessRule, AccessRules, KeyHash, KeyId, ScramDigests};
+use crate::access::{
+    AccessKey, AccessKeys, AccessRule, AccessRules, KeyHash, KeyId, OldSecret, ScramDigests,
+};
 use crate::limits::{ACCESS_RULES_MAX, KEYS_MAX};
 
 #[derive(Encode, Decode)]
@@ -37,6 +39,18 @@ pub(super) struct KeyImage {
     /// `None` if there are none.
     #[n(5)]
     passwords: Option<Vec<(u8, ByteVec)>>,
+    #[n(6)]
+    old_secret: Option<OldSecretImage>,
+}
+
+#[derive(Encode, Decode)]
+struct OldSecretImage {
+    #[n(0)]
+    hash: ByteArray<32>,
+    #[n(1)]
+    expires_at_ms: i64,
+    #[n(2)]
+    scram: Option<ByteVec>,
 }
 
 impl AccessImage {
@@ -86,6 +100,14 @@ impl KeyImage {
             id: key.id.as_str().to_owned(),
             hash: ByteArray::from(*key.hash.as_bytes()),
             created_at_ms: key.created_at.as_millis(),
+            old_secret: key.old_secret.as_ref().map(|old| OldSecretImage {
+                hash: ByteArray::from(*old.hash.as_bytes()),
+                expires_at_ms: old.expires_at.as_millis(),
+                scram: old
+                    .scram
+                    .as_ref()
+                    .map(|digests| digests.as_bytes().to_vec().into()),
+            }),
             scram: (key.scram.as_ref()).map(|digests| digests.as_bytes().to_vec().into()),
         }
     }
@@ -101,6 +123,13 @@ impl KeyImage {
             hash: KeyHash::new(self.hash.into()),
             scram: self.scram.map(|bytes| ScramDigests::new(&bytes)),
             created_at: Timestamp::from_millis(self.created_at_ms),
+            old_secret: self.old_secret.map(|old| {
+                Box::new(OldSecret {
+                    hash: KeyHash::new(old.hash.into()),
+                    scram: old.scram.map(|bytes| ScramDigests::new(&bytes)),
+                    expires_at: Timestamp::from_millis(old.expires_at_ms),
+                })
+            }),
         })
     }
 }

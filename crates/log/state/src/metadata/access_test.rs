@@ -4,7 +4,7 @@ use flotilla_types::{ErrorCode, KeyName, Principal, Timestamp};
 
 use super::test_commands::{access, add_key, apply, cluster, create, key};
 use super::{MetadataChange, MetadataCommand, MetadataOutcome, MetadataRejection, MetadataState};
-use crate::access::{AccessAction, KeyId, Resource};
+use crate::access::{AccessAction, KeyId, OldSecret, Resource};
 use crate::limits::{ACCESS_RULES_MAX, KEYS_MAX};
 
 const WEATHER: &str = "token:weather publish topic:weather";
@@ -285,4 +285,41 @@ fn access_command_encodings_are_stable() {
     // An invalid rule means damage, because rules were parsed before they were proposed.
     let damaged = [1, 0x82, 11, 0x82, 0x81, 0x61, b'x', 0x80];
     assert!(MetadataCommand::decode(&damaged).is_err());
+}
+
+#[test]
+fn rotation_is_stored_and_a_concurrent_one_is_refused() {
+    let mut state = cluster(1);
+    let _ = apply(&mut state, &add_key("ci", "id1", 200));
+    let old = key("ci", "id1", 200);
+    let rotate = |hash| {
+        let mut after = Box::new(key("ci", "id1", hash));
+        after.old_secret = Some(Box::new(OldSecret {
+            hash: old.hash,
+            scram: old.scram.clone(),
+            expires_at: Timestamp::from_millis(50),
+        }));
+        MetadataCommand::ReplaceKey {
+            before: Box::new(old.clone()),
+            after,
+        }
+    };
+    let command = rotate(201);
+    assert_eq!(MetadataCommand::decode(&command.encode()).unwrap(), command);
+    assert_eq!(state.apply(&command).change, Some(MetadataChange::Access));
+    assert_eq!(unchanged(&mut state, &command), MetadataOutcome::KeyAdded);
+    let name = old.name.clone();
+    assert_eq!(
+        state.apply(&rotate(202)).outcome,
+        MetadataOutcome::Rejected(MetadataRejection::KeyChanged { name })
+    );
+    assert_eq!(MetadataState::decode(&state.encode()).unwrap(), state);
+    let rotated = state.access_keys().with_id("id1").unwrap();
+    let accepted_at = |millis| {
+        [200, 201, 202].map(|hash| {
+            rotated.accepts(&key("ci", "id1", hash).hash, Timestamp::from_millis(millis))
+        })
+    };
+    assert_eq!(accepted_at(49), [true, true, false]);
+    assert_eq!(accepted_at(50), [false, true, false]);
 }

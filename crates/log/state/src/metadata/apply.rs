@@ -93,6 +93,7 @@ impl MetadataState {
             MetadataCommand::ArchiveInfo(command) => Ok(self.apply_archive_info(command)),
             MetadataCommand::Subjects(command) => self.apply_subject_command(command),
             MetadataCommand::AddKey { key } => self.add_key(key),
+            MetadataCommand::ReplaceKey { before, after } => self.replace_key(before, after),
             MetadataCommand::RemoveKey { name } => self.remove_key(name),
             MetadataCommand::RaiseFormatLevel { level, founding } => {
                 Ok(self.raise_format_level(*level, *founding))

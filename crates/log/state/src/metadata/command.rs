@@ -107,6 +107,11 @@ pub enum MetadataCommand {
     AddKey {
         key: AccessKey,
     },
+    /// Changes the secrets of a key, if it is still as `before`. Its name and its ID stay. From format level 4 on.
+    ReplaceKey {
+        before: Box<AccessKey>,
+        after: Box<AccessKey>,
+    },
     RemoveKey {
         name: KeyName,
     },

@@ -172,6 +172,8 @@ pub(super) enum CommandBody {
     Subjects(#[n(0)] SubjectCommand),
     #[n(35)]
     AlterTopicDefaults(#[n(0)] Vec<(String, String)>, #[n(1)] Vec<String>),
+    #[n(36)]
+    ReplaceKey(#[n(0)] Box<KeyImage>, #[n(1)] Box<KeyImage>),
 }
 
 impl CommandBody {
@@ -276,6 +278,10 @@ impl CommandBody {
             MetadataCommand::AddKey { key } => Self::AddKey {
                 key: KeyImage::of(&key),
             },
+            MetadataCommand::ReplaceKey { before, after } => Self::ReplaceKey(
+                Box::new(KeyImage::of(&before)),
+                Box::new(KeyImage::of(&after)),
+            ),
             MetadataCommand::RemoveKey { name } => Self::RemoveKey {
                 name: name.as_str().to_owned(),
             },
@@ -396,6 +402,10 @@ impl CommandBody {
             }
             Self::AddKey { key } => MetadataCommand::AddKey {
                 key: key.read(WHAT)?,
+            },
+            Self::ReplaceKey(before, after) => MetadataCommand::ReplaceKey {
+                before: Box::new(before.read(WHAT)?),
+                after: Box::new(after.read(WHAT)?),
             },
             Self::RemoveKey { name } => MetadataCommand::RemoveKey {
                 name: read_key_name(WHAT, &name)?,

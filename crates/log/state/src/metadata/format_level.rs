@@ -19,6 +19,7 @@ use crate::limits::NODE_REPLICAS_MAX;
 /// | 4, queues | saved leases, deferrals, started retries, early takeovers, `max_in_flight`, `save_expiring_unused`, `WatchQueue`, further settings of share groups, the times at which a topic got more partitions |
 /// | 4, registry | metadata of schemas and settings, `key_subjects` and `value_subjects`, restores of the subjects that records name, restores without subjects |
 /// | 4, filters | `on_filter_error`, the totals of subscriptions, filters with `double`, `int` or `message_type` |
+/// | 4, keys | the rotation of API keys |
 /// | 4, defaults | the defaults of the cluster for the settings of topics |
 /// | 4, Kafka's security | ACLs as they were written, users with names that no key can have |
 /// | 4, archive | absent nodes in placements, takeovers at the end of a restore, reports of promotions, topics that are closed for their deletion |

@@ -107,6 +107,8 @@ pub enum MetadataRejection {
     KeyExists { name: KeyName },
     #[error("a key with the ID {id} already exists")]
     KeyIdTaken { id: KeyId },
+    #[error("another request has changed the key {name}")]
+    KeyChanged { name: KeyName },
     #[error(
         "node {node} was permanently removed from this cluster, and its ID cannot be used again"
     )]
@@ -261,6 +263,7 @@ impl MetadataRejection {
             Self::NodeFull { .. } | Self::NotEnoughNodes { .. } => ErrorCode::NotEnoughNodes,
             Self::OtherPast { .. } => ErrorCode::StaleToken,
             Self::PlacementChanged { .. }
+            | Self::KeyChanged { .. }
             | Self::WorkChanged { .. }
             | Self::SchemaChanged { .. }
             | Self::TransactionInterrupted

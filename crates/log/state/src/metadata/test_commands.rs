@@ -61,6 +61,7 @@ pub(super) fn key(name: &str, id: &str, hash: u8) -> AccessKey {
         hash: KeyHash::new([hash; 32]),
         scram: (hash >= 128).then(|| ScramDigests::new(&[hash; 192])),
         passwords: std::collections::BTreeMap::new(),
+        old_secret: None,
         created_at: Timestamp::from_millis(9),
     }
 }

@@ -1,10 +1,11 @@
 //! Access rules, API keys, and checks of permissions and tokens.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use flotilla_protocol::{ApiError, v1};
-use flotilla_types::Timestamp;
-use tonic::Status;
+use flotilla_types::{ErrorCode, Timestamp};
+use tonic::{Code, Status};
 
 use super::Admin;
 use crate::ClientError;
@@ -151,14 +152,64 @@ impl Admin {
 
     /// Lists the keys, sorted by name.
     pub async fn list_keys(&self) -> Result<Vec<KeySummary>, ClientError> {
+        let keys = self.list_keys_with_overlaps().await?;
+        Ok(keys.into_iter().map(|(key, _)| key).collect())
+    }
+
+    /// Like [`list_keys`](Self::list_keys), with the end of the overlap for each key that has two secrets.
+    pub async fn list_keys_with_overlaps(
+        &self,
+    ) -> Result<Vec<(KeySummary, Option<Timestamp>)>, ClientError> {
         let request = v1::ListKeysRequest {};
         let response = self.core.call(Repeat::ReadOnly, request).await?;
-        let keys = response.keys.into_iter().map(|key| KeySummary {
-            name: key.name,
-            id: key.id,
-            created_at: Timestamp::from_millis(key.created_at_ms),
+        let keys = response.keys.into_iter().map(|key| {
+            let summary = KeySummary {
+                name: key.name,
+                id: key.id,
+                created_at: Timestamp::from_millis(key.created_at_ms),
+            };
+            (summary, key.overlap_ends_at_ms.map(Timestamp::from_millis))
         });
         Ok(keys.collect())
+    }
+
+    /// Gives a key a new secret. Returns it, only this once, and the time until which the old one is accepted. During an overlap,
+    /// this fails unless `overlap` is zero, which stops all earlier secrets.
+    pub async fn rotate_key(
+        &self,
+        name: &str,
+        overlap: Duration,
+    ) -> Result<(String, Option<Timestamp>), ClientError> {
+        let request = v1::RotateKeyRequest {
+            name: name.to_owned(),
+            overlap_ms: Some(u64::try_from(overlap.as_millis()).unwrap_or(u64::MAX)),
+        };
+        let call = Call::new(&request).map_error(explain_unknown_rotation);
+        let response = self.core.call(Repeat::IfDefinite, call).await?;
+        Ok((
+            response.key,
+            response.overlap_ends_at_ms.map(Timestamp::from_millis),
+        ))
+    }
+
+    /// Ends the overlap of a key, if it has one. Only the new secret is accepted afterwards.
+    pub async fn finish_key_rotation(&self, name: &str) -> Result<(), ClientError> {
+        self.end_key_overlap(name, false).await
+    }
+
+    /// Undoes a rotation during its overlap, for example because the new secret was lost.
+    pub async fn cancel_key_rotation(&self, name: &str) -> Result<(), ClientError> {
+        self.end_key_overlap(name, true).await
+    }
+
+    async fn end_key_overlap(&self, name: &str, cancel: bool) -> Result<(), ClientError> {
+        let request = v1::EndKeyOverlapRequest {
+            name: name.to_owned(),
+            cancel,
+        };
+        let call = Call::new(&request).map_error(explain_unknown_rotation);
+        self.core.call(Repeat::IfDefinite, call).await?;
+        Ok(())
     }
 
     /// Deletes a key, so that it is no longer accepted.
@@ -181,4 +232,12 @@ fn explain_unknown_denial(status: Status) -> Status {
         "a node runs an earlier release, which has no rules that deny: upgrade all nodes"
             .to_owned();
     error.into()
+}
+
+fn explain_unknown_rotation(status: Status) -> Status {
+    if status.code() != Code::Unimplemented {
+        return status;
+    }
+    let message = "a node runs an earlier release, which cannot rotate keys: upgrade all nodes";
+    ApiError::new(ErrorCode::ConfigInvalid, message).into()
 }

@@ -112,6 +112,18 @@ pub struct Export {
     pub quotas: Option<Vec<Quota>>,
     /// The cluster has further topics, subscriptions or connectors, which the caller may not describe.
     pub is_partial: bool,
+    /// The access rules. Only [`Admin::export_with_rules`] returns them.
+    pub rules: Option<Vec<String>>,
+}
+
+/// What a manifest does to the access rules.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RuleChanges {
+    pub granted: Vec<String>,
+    pub revoked: Vec<String>,
+    /// Number of rules that the manifest names and that exist already.
+    pub unchanged: u32,
 }
 
 /// Options for applying a manifest.
@@ -192,11 +204,30 @@ impl Admin {
 
     /// Like [`export_manifest`](Self::export_manifest), with the quotas, and also says whether that is everything.
     pub async fn export(&self) -> Result<Export, ClientError> {
-        let request = v1::ExportManifestRequest {};
+        self.request_export(v1::ExportManifestRequest { with_rules: false })
+            .await
+    }
+
+    /// Like [`export`](Self::export), with the access rules. The etag also covers rules and keys.
+    pub async fn export_with_rules(&self) -> Result<Export, ClientError> {
+        let export = self
+            .request_export(v1::ExportManifestRequest { with_rules: true })
+            .await?;
+        if export.rules.is_none() {
+            return Err(ignored("access rules", true).into());
+        }
+        Ok(export)
+    }
+
+    async fn request_export(
+        &self,
+        request: v1::ExportManifestRequest,
+    ) -> Result<Export, ClientError> {
         let response = self.core.call(Repeat::ReadOnly, request).await?;
         let manifest = response.manifest;
         let mut manifest = manifest.ok_or_else(|| ClientError::missing("the manifest"))?;
         let quotas = manifest.quotas.take();
+        let rules = manifest.rules.take().map(|all| all.rules);
         let exported = ExportedManifest {
             manifest: read_manifest(manifest)?,
             etag: response.etag,
@@ -206,6 +237,7 @@ impl Admin {
             exported,
             quotas: quotas.map(|all| all.quotas.into_iter().map(Quota::read).collect()),
             is_partial: response.is_partial,
+            rules,
         })
     }
 
@@ -227,19 +259,35 @@ impl Admin {
         quotas: Option<&[Quota]>,
         options: &ApplyOptions,
     ) -> Result<(AppliedManifest, QuotaChanges), ClientError> {
-        self.apply_manifest_with_quotas_boxed(manifest, quotas, options)
+        let (applied, quotas, _) = self
+            .apply_manifest_boxed(manifest, quotas, None, options)
+            .await?;
+        Ok((applied, quotas))
+    }
+
+    /// Like [`apply_manifest_with_quotas`](Self::apply_manifest_with_quotas), and grants access rules in the same step.
+    /// [`ApplyOptions::prune`] revokes all others, unless `rules` is `None`.
+    pub async fn apply_manifest_with_rules(
+        &self,
+        manifest: &Manifest,
+        quotas: Option<&[Quota]>,
+        rules: Option<&[String]>,
+        options: &ApplyOptions,
+    ) -> Result<(AppliedManifest, QuotaChanges, RuleChanges), ClientError> {
+        self.apply_manifest_boxed(manifest, quotas, rules, options)
             .await
     }
 
-    fn apply_manifest_with_quotas_boxed<'a>(
+    fn apply_manifest_boxed<'a>(
         &'a self,
         manifest: &'a Manifest,
         quotas: Option<&'a [Quota]>,
+        rules: Option<&'a [String]>,
         options: &'a ApplyOptions,
-    ) -> BoxFuture<'a, Result<(AppliedManifest, QuotaChanges), ClientError>> {
+    ) -> BoxFuture<'a, Result<(AppliedManifest, QuotaChanges, RuleChanges), ClientError>> {
         Box::pin(async move {
             let request = v1::ApplyManifestRequest {
-                manifest: Some(write_manifest(manifest, quotas)),
+                manifest: Some(write_manifest(manifest, quotas, rules)),
                 prune: options.prune,
                 dry_run: options.dry_run,
                 if_etag: options.if_etag.clone().unwrap_or_default(),
@@ -269,6 +317,17 @@ impl Admin {
             if quotas.is_some_and(|all| !all.is_empty()) && response.unchanged_quotas.is_none() {
                 return Err(ignored("quotas", options.dry_run).into());
             }
+            let rule_changes = match response.rule_changes.take() {
+                Some(changes) => RuleChanges {
+                    granted: changes.granted,
+                    revoked: changes.revoked,
+                    unchanged: changes.unchanged,
+                },
+                None if rules.is_some() => {
+                    return Err(ignored("access rules", options.dry_run).into());
+                }
+                None => RuleChanges::default(),
+            };
             let quota_changes = read_quota_changes(&mut response)?;
             let subscription_changes = response.subscription_changes.into_iter();
             let subscription_changes = subscription_changes.map(|change| {
@@ -292,7 +351,7 @@ impl Admin {
                 connector_changes: connector_changes.collect::<Result<_, _>>()?,
                 unchanged_connectors: response.unchanged_connectors,
             };
-            Ok((applied, quota_changes))
+            Ok((applied, quota_changes, rule_changes))
         })
     }
 }
@@ -351,7 +410,11 @@ async fn apply_in_parts(
     Ok(retried.response)
 }
 
-fn write_manifest(manifest: &Manifest, quotas: Option<&[Quota]>) -> v1::Manifest {
+fn write_manifest(
+    manifest: &Manifest,
+    quotas: Option<&[Quota]>,
+    rules: Option<&[String]>,
+) -> v1::Manifest {
     let topics = manifest.topics.iter().map(|topic| v1::TopicSpec {
         name: topic.name.to_string(),
         partitions: topic.partitions,
@@ -383,6 +446,9 @@ fn write_manifest(manifest: &Manifest, quotas: Option<&[Quota]>) -> v1::Manifest
         topics: topics.collect(),
         subscriptions,
         connectors,
+        rules: rules.map(|all| v1::RuleSpecs {
+            rules: all.to_vec(),
+        }),
         quotas: quotas.map(|all| v1::QuotaSpecs {
             quotas: all.iter().map(Quota::to_message).collect(),
         }),

@@ -61,7 +61,7 @@ pub use group_lag::PartitionLag;
 pub use groups::{GroupDescription, GroupMember, GroupSummary, ListedGroup};
 pub use manifests::{
     AppliedManifest, ApplyOptions, ConnectorSpec, Export, ExportedManifest, FieldChange, Manifest,
-    SubscriptionSpec, TopicChange, TopicChangeKind, TopicSpec, WorkChange,
+    RuleChanges, SubscriptionSpec, TopicChange, TopicChangeKind, TopicSpec, WorkChange,
 };
 pub use nodes::{NodeCondition, NodeReport};
 pub use offsets::{PartitionOffset, SizeDeletion};

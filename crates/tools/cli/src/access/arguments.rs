@@ -1,8 +1,11 @@
 //! The arguments of `acl`, `auth` and `key`.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 
 use crate::prompt::Confirmation;
+use crate::values::parse_duration;
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum AclCommand {
@@ -107,6 +110,10 @@ pub enum KeyCommand {
     Create { name: String },
     /// List the API keys, without their secrets
     List,
+    /// Give an API key a new secret, and print it. The old one works until the overlap ends
+    ///
+    /// The key keeps its rules, quotas, subscriptions and connectors.
+    Rotate(RotateArgs),
     /// Delete an API key, which is no longer accepted; this cannot be undone
     ///
     /// The command first names the subscriptions and connectors that will stop. On a terminal, it asks for confirmation.
@@ -120,6 +127,21 @@ pub enum KeyCommand {
     },
     /// Generate a key for the setting auth.bootstrap_key_file, without connecting to a cluster
     Generate,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct RotateArgs {
+    /// Name of the key
+    pub(super) name: String,
+    /// How long the old secret works; 0s stops all earlier secrets at once
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = parse_duration)]
+    pub(super) overlap: Duration,
+    /// End the overlap now, and keep only the new secret
+    #[arg(long, conflicts_with_all = ["overlap", "cancel"])]
+    pub(super) finish: bool,
+    /// End the overlap now, and keep only the old secret
+    #[arg(long, conflicts_with = "overlap")]
+    pub(super) cancel: bool,
 }
 
 pub(super) fn parse_claim(text: &str) -> Result<(String, String), String> {

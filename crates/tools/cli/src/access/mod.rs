@@ -1,4 +1,4 @@
-//! `acl`: list, grant, deny, revoke, test. `auth`: explain. `key`: create, list, delete, generate.
+//! `acl`: list, grant, deny, revoke, test. `auth`: explain. `key`: create, list, rotate, delete, generate.
 
 mod arguments;
 mod owners;
@@ -11,15 +11,15 @@ use flotilla_client::{AccessQuestion, Admin};
 use flotilla_encoding::read_text;
 use flotilla_identity::ApiKey;
 
-use self::arguments::{RuleArgs, TestArgs};
+use self::arguments::{RotateArgs, RuleArgs, TestArgs};
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::output::OutputFormat;
+use crate::output::{OutputFormat, or_dash, time_text_in_seconds};
 use crate::prompt::Prompt;
 use crate::{Exit, Output};
 
 pub(crate) use arguments::{AclCommand, AuthCommand, KeyCommand};
-pub(crate) use owners::OwnerArgs;
+pub(crate) use owners::{OwnerArgs, warn};
 
 /// Upper limit of the input. A token is much smaller.
 const TOKEN_BYTES_MAX: u64 = 64 << 10;
@@ -125,10 +125,11 @@ pub(crate) async fn run_keys(
             render::key(&name, &key, global.output, output)?;
         }
         KeyCommand::List => {
-            let keys = admin.list_keys().await;
+            let keys = admin.list_keys_with_overlaps().await;
             let keys = keys.map_err(CommandError::cluster("list the keys"))?;
             render::keys(&keys, global.output, output)?;
         }
+        KeyCommand::Rotate(args) => rotate(&admin, args, global.output, output).await?,
         KeyCommand::Delete {
             name,
             dry_run,
@@ -151,6 +152,45 @@ pub(crate) async fn run_keys(
         KeyCommand::Generate => {}
     }
     Ok(Exit::Done)
+}
+
+async fn rotate(
+    admin: &Admin,
+    args: RotateArgs,
+    format: OutputFormat,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let name = &args.name;
+    if args.finish || args.cancel {
+        let (ended, kept) = if args.cancel {
+            (admin.cancel_key_rotation(name).await, "old")
+        } else {
+            (admin.finish_key_rotation(name).await, "newest")
+        };
+        ended.map_err(CommandError::cluster(format!(
+            "end the overlap of key {name}"
+        )))?;
+        output.note(format_args!(
+            "only the {kept} secret of key {name} works now"
+        ));
+        return Ok(());
+    }
+    let rotated = admin.rotate_key(name, args.overlap).await;
+    if rotated.as_ref().is_err_and(|error| !error.is_definite()) {
+        output.note(
+            "the key may have been rotated: if `key list` shows an overlap, undo it with --cancel",
+        );
+    }
+    let (key, overlap_end) =
+        rotated.map_err(CommandError::cluster(format!("rotate key {name}")))?;
+    match overlap_end {
+        Some(end) => output.note(format_args!(
+            "the old secret works until {}",
+            or_dash(time_text_in_seconds(end))
+        )),
+        None => output.note("the old secret no longer works"),
+    }
+    render::key(name, &key, format, output)
 }
 
 /// One rule for each action, which gets this prefix.

@@ -36,7 +36,7 @@ impl OwnerArgs {
 }
 
 /// Prints the effects of a change on stderr, before it is made. Access must be revocable even if they are unknown.
-pub(super) async fn warn(
+pub(crate) async fn warn(
     admin: &Admin,
     change: AccessChange,
     output: &mut Output,

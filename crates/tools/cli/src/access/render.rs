@@ -3,6 +3,7 @@
 use flotilla_api_json::{AccessAnswerBody, ChangedRulesBody, KeysBody};
 use flotilla_client::admin::AccessPreview;
 use flotilla_client::{AccessAnswer, AccessQuestion, ChangedRules, KeySummary, TokenExplanation};
+use flotilla_types::Timestamp;
 use serde_json::json;
 
 use crate::Output;
@@ -117,14 +118,26 @@ pub(super) fn key(
 }
 
 pub(super) fn keys(
-    keys: &[KeySummary],
+    keys: &[(KeySummary, Option<Timestamp>)],
     format: OutputFormat,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
+        OutputFormat::Table if keys.iter().any(|(_, end)| end.is_some()) => {
+            let mut table = Table::new(["KEY", "ID", "CREATED", "OVERLAP ENDS"]);
+            for (key, end) in keys {
+                table.row([
+                    key.name.clone(),
+                    key.id.clone(),
+                    or_dash(time_text_in_seconds(key.created_at)),
+                    or_dash(end.and_then(time_text_in_seconds)),
+                ]);
+            }
+            output.line(table)
+        }
         OutputFormat::Table => {
             let mut table = Table::new(["KEY", "ID", "CREATED"]);
-            for key in keys {
+            for (key, _) in keys {
                 table.row([
                     key.name.clone(),
                     key.id.clone(),
@@ -133,6 +146,15 @@ pub(super) fn keys(
             }
             output.line(table)
         }
-        OutputFormat::Json => output.json(&json!(KeysBody::new(keys))),
+        OutputFormat::Json => {
+            let summaries: Vec<_> = keys.iter().map(|(key, _)| key.clone()).collect();
+            let mut body = json!(KeysBody::new(&summaries));
+            for (index, (_, end)) in keys.iter().enumerate() {
+                if let Some(end) = end {
+                    body["keys"][index]["overlap_ends_at_ms"] = json!(end.as_millis());
+                }
+            }
+            output.json(&body)
+        }
     }
 }

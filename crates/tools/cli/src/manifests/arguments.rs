@@ -12,7 +12,7 @@ pub struct ApplyArgs {
     #[arg(short, long, value_name = "FILE", value_parser = Source::parse)]
     pub(super) file: Source,
     /// Delete topics that are not in the file, with their records; protected topics are kept. If the file has
-    /// subscriptions or connectors, the others are deleted too
+    /// subscriptions, connectors, quotas or rules, the others are deleted too
     #[arg(long)]
     pub(super) prune: bool,
     /// Show the changes without making them
@@ -47,6 +47,9 @@ pub struct ExportArgs {
     /// Overwrite an existing file
     #[arg(long, requires = "file")]
     pub(super) force: bool,
+    /// Also export the access rules
+    #[arg(long)]
+    pub(super) rules: bool,
 }
 
 #[derive(Args, Clone, Debug)]

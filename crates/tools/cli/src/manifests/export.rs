@@ -31,14 +31,25 @@ pub(super) fn has_secrets(manifest: &Manifest) -> bool {
 pub(super) fn write(
     exported: &ExportedManifest,
     quotas: Option<&[Quota]>,
+    rules: Option<&[String]>,
     format: OutputFormat,
 ) -> String {
     match format {
-        OutputFormat::Table => write_yaml(exported, quotas),
+        OutputFormat::Table => {
+            let mut text = write_yaml(exported, quotas);
+            if let Some(rules) = rules {
+                super::rules::write_yaml(rules, &mut text)
+                    .expect("invariant: a string takes all text");
+            }
+            text
+        }
         OutputFormat::Json => {
             let mut file = to_json(exported);
             if let Some(quotas) = quotas {
                 file["quotas"] = quotas.iter().map(super::quotas::to_json).collect();
+            }
+            if let Some(rules) = rules {
+                file["rules"] = super::rules::to_json(rules);
             }
             format!("{file}\n")
         }
@@ -312,7 +323,7 @@ mod tests {
     #[test]
     fn exported_file_round_trips() {
         for format in [OutputFormat::Table, OutputFormat::Json] {
-            let text = write(&exported(), None, format);
+            let text = write(&exported(), None, None, format);
             let file = read(&text);
             assert_eq!(file.cluster.unwrap().to_string(), exported().cluster_id);
             assert_eq!(file.manifest.subscriptions, Some(vec![subscription()]));
@@ -343,11 +354,11 @@ mod tests {
             subscriptions: Some(Vec::new()),
             connectors: Some(Vec::new()),
         };
-        let text = write(&nothing, None, OutputFormat::Table);
+        let text = write(&nothing, None, None, OutputFormat::Table);
         assert_eq!(read(&text).manifest, nothing.manifest);
         nothing.manifest.subscriptions = None;
         nothing.manifest.connectors = None;
-        let text = write(&nothing, None, OutputFormat::Table);
+        let text = write(&nothing, None, None, OutputFormat::Table);
         assert_eq!(read(&text).manifest, nothing.manifest);
     }
 

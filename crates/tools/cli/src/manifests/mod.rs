@@ -12,6 +12,7 @@ mod list;
 mod node;
 mod plan;
 mod quotas;
+mod rules;
 mod section;
 mod settings;
 mod subject_changes;
@@ -141,13 +142,22 @@ pub(crate) async fn diff(args: DiffArgs, context: Context<'_>) -> Result<Exit, C
 pub(crate) async fn export(args: ExportArgs, context: Context<'_>) -> Result<Exit, CommandError> {
     let Context { global, output, .. } = context;
     let admin = global.admin().await?;
-    let export = admin.export().await;
+    let export = if args.rules {
+        admin.export_with_rules().await
+    } else {
+        admin.export().await
+    };
     let export = export.map_err(CommandError::cluster("export the topics"))?;
     if export.is_partial {
         output.note("the file has only what you may describe: another caller must not apply it with --prune");
     }
     let exported = export.exported;
-    let text = export::write(&exported, export.quotas.as_deref(), global.output);
+    let text = export::write(
+        &exported,
+        export.quotas.as_deref(),
+        export.rules.as_deref(),
+        global.output,
+    );
     if export::has_secrets(&exported.manifest) {
         output.note(export::SECRETS_NOTE);
     }
@@ -236,6 +246,7 @@ pub(crate) async fn validate(
                 "subscriptions": subscriptions.collect::<Vec<_>>(),
                 "connectors": connectors.collect::<Vec<_>>(),
                 "quotas": file.quotas.iter().flatten().map(|quota| &quota.principal).collect::<Vec<_>>(),
+                "rules": file.rules.unwrap_or_default(),
                 "subjects": file.subjects.iter().map(|subject| subject.name.as_str()).collect::<Vec<_>>(),
                 "not_checked": ["schema_compatibility", "placement"],
             }))?;
@@ -308,11 +319,17 @@ async fn send(
     options: &ApplyOptions,
     admin: &Admin,
 ) -> Result<Changes, ClientError> {
-    let applied = admin.apply_manifest_with_quotas(&file.manifest, file.quotas.as_deref(), options);
-    let (manifest, quotas) = applied.await?;
+    let applied = admin.apply_manifest_with_rules(
+        &file.manifest,
+        file.quotas.as_deref(),
+        file.rules.as_deref(),
+        options,
+    );
+    let (manifest, quotas, rules) = applied.await?;
     Ok(Changes {
         manifest,
         quotas,
+        rules,
         subjects: SubjectChanges::default(),
     })
 }
@@ -370,6 +387,8 @@ fn deletion_question(all: &Changes) -> String {
             format!("the connectors {names} with their replication slots")
         }),
         (!quotas.is_empty()).then(|| format!("the quotas of {}", some_of(&quotas))),
+        (!all.rules.revoked.is_empty())
+            .then(|| format!("the rules {}", some_of(&all.rules.revoked))),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     format!("Delete {} (y/n)", parts.join(", and "))

@@ -2,23 +2,24 @@
 
 use std::fmt;
 
-use flotilla_client::admin::{QuotaChanges, WorkChange};
+use flotilla_client::admin::{AccessChange, QuotaChanges, RuleChanges, WorkChange};
 use flotilla_client::{Admin, AppliedManifest, FieldChange, TopicChange, TopicChangeKind};
 use serde_json::{Value, json};
 
 use super::subject_changes::SubjectChanges;
 use crate::error::CommandError;
 use crate::output::one_line;
-use crate::{Output, factor_warning, order_warning};
+use crate::{Output, access, factor_warning, order_warning};
 
 /// The response of the cluster to a topics file.
 pub(super) struct Changes {
     pub(super) manifest: AppliedManifest,
     pub(super) quotas: QuotaChanges,
+    pub(super) rules: RuleChanges,
     pub(super) subjects: SubjectChanges,
 }
 
-/// The number of topics, subscriptions, connectors, quotas and subjects for each kind of change.
+/// The number of topics, subscriptions, connectors, quotas, rules and subjects for each kind of change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counts {
     pub(super) created: usize,
@@ -37,6 +38,7 @@ impl Counts {
             let kinds = topics.chain(work.map(|change| change.kind));
             let kinds = kinds.chain(quotas.changes.iter().map(|change| change.kind));
             let kinds = kinds.chain(changes.subjects.changes.iter().map(|change| change.kind));
+            let kinds = kinds.chain(rule_changes(&changes.rules).map(|(kind, _)| kind));
             kinds.filter(|found| *found == kind).count()
         };
         Self {
@@ -47,6 +49,7 @@ impl Counts {
                 + applied.unchanged_subscriptions as usize
                 + applied.unchanged_connectors as usize
                 + quotas.unchanged as usize
+                + changes.rules.unchanged as usize
                 + changes.subjects.unchanged,
         }
     }
@@ -79,6 +82,9 @@ pub(super) fn print(all: &Changes, output: &mut Output) -> Result<(), CommandErr
         let name = format_args!("quota of {}", change.principal);
         print_change(change.kind, name, &change.fields, output)?;
     }
+    for (kind, rule) in rule_changes(&all.rules) {
+        print_change(kind, format_args!("rule {rule}"), &[], output)?;
+    }
     for topic in &plan.protected {
         output.line(format_args!("= keep {topic}, which is protected"))?;
     }
@@ -93,8 +99,15 @@ pub(super) fn print(all: &Changes, output: &mut Output) -> Result<(), CommandErr
     ))
 }
 
-/// Warns of replication factors that are even or become smaller, of added partitions, and of quotas that limit nobody.
+/// Warns of replication factors that are even or become smaller, of added partitions, of quotas that limit nobody, and of work
+/// that loses its rights.
 pub(super) async fn warn(all: &Changes, admin: &Admin, output: &mut Output) {
+    if !all.rules.granted.is_empty() || !all.rules.revoked.is_empty() {
+        let mut change = AccessChange::default();
+        change.grant.clone_from(&all.rules.granted);
+        change.revoke.clone_from(&all.rules.revoked);
+        access::warn(admin, change, output).await;
+    }
     for change in &all.quotas.changes {
         if let Some(warning) = &change.warning {
             output.note(format_args!(
@@ -130,6 +143,18 @@ pub(super) async fn warn(all: &Changes, admin: &Admin, output: &mut Output) {
             ));
         }
     }
+}
+
+fn rule_changes(rules: &RuleChanges) -> impl Iterator<Item = (TopicChangeKind, &String)> {
+    let granted = rules
+        .granted
+        .iter()
+        .map(|rule| (TopicChangeKind::Create, rule));
+    let revoked = rules
+        .revoked
+        .iter()
+        .map(|rule| (TopicChangeKind::Delete, rule));
+    granted.chain(revoked)
 }
 
 fn print_change(
@@ -174,6 +199,8 @@ pub(super) fn to_json(all: &Changes, is_applied: bool) -> Value {
             "fields": fields_json(&change.fields),
         })
     });
+    let rules = rule_changes(&all.rules)
+        .map(|(kind, rule)| json!({ "rule": rule, "kind": kind_text(kind) }));
     let subjects = all.subjects.changes.iter().map(|change| {
         json!({
             "subject": change.subject.name.as_str(),
@@ -191,6 +218,7 @@ pub(super) fn to_json(all: &Changes, is_applied: bool) -> Value {
         "subscription_changes": subscriptions,
         "connector_changes": connectors,
         "quota_changes": quotas.collect::<Vec<_>>(),
+        "rule_changes": rules.collect::<Vec<_>>(),
         "subject_changes": subjects.collect::<Vec<_>>(),
         "created": counts.created,
         "updated": counts.updated,
@@ -298,6 +326,7 @@ mod tests {
         Changes {
             manifest,
             quotas,
+            rules: RuleChanges::default(),
             subjects: SubjectChanges::default(),
         }
     }

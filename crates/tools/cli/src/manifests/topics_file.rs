@@ -11,6 +11,7 @@
 //! subscriptions: [] # optional: see `subscriptions`
 //! connectors: [] # optional: see `connectors`
 //! quotas: [] # optional: see `quotas`
+//! rules: [] # optional: see `rules`
 //! subjects: [] # optional: see `subjects`
 //! ```
 //!
@@ -33,7 +34,7 @@ use super::node::{Node, Value};
 use super::section::Section;
 use super::settings::Settings;
 use super::subjects::{self, DeclaredSubject};
-use super::{connectors, quotas, subscriptions};
+use super::{connectors, quotas, rules, subscriptions};
 use crate::error::CommandError;
 use crate::notation::{Variables, expand_home};
 use crate::source;
@@ -46,6 +47,7 @@ const TOPICS: &str = "topics";
 const SUBSCRIPTIONS: &str = "subscriptions";
 pub(super) const CONNECTORS: &str = "connectors";
 const QUOTAS: &str = "quotas";
+const RULES: &str = "rules";
 const SUBJECTS: &str = "subjects";
 const NAME: &str = "name";
 const PARTITIONS: &str = "partitions";
@@ -54,13 +56,14 @@ const DESCRIPTION: &str = "description";
 const SCHEMA: &str = "schema";
 const SCHEMA_FILE: &str = "schema_file";
 
-const FILE_KEYS: [&str; 7] = [
+const FILE_KEYS: [&str; 8] = [
     CLUSTER,
     DEFAULTS,
     TOPICS,
     SUBSCRIPTIONS,
     CONNECTORS,
     QUOTAS,
+    RULES,
     SUBJECTS,
 ];
 const DEFAULTS_KEYS: [&str; 2] = [PARTITIONS, REPLICATION_FACTOR];
@@ -82,6 +85,7 @@ pub(super) struct TopicsFile {
     pub(super) cluster: Option<ClusterId>,
     pub(super) manifest: Manifest,
     pub(super) quotas: Option<Vec<Quota>>,
+    pub(super) rules: Option<Vec<String>>,
     /// Each comes after those that it refers to.
     pub(super) subjects: Vec<DeclaredSubject>,
     /// Properties of connectors that have no effect, and doubtful numbers in schemas, with their positions.
@@ -150,6 +154,8 @@ fn read_file(
     let connectors = connectors.map(|node| connectors::read(node, context.variables, diagnostics));
     let quotas = section.take(QUOTAS, diagnostics);
     let quotas = quotas.map(|node| quotas::read(node, diagnostics));
+    let rules = section.take(RULES, diagnostics);
+    let rules = rules.map(|node| rules::read(&node, diagnostics));
     let subjects = section.take(SUBJECTS, diagnostics);
     let subjects =
         subjects.map_or_else(Vec::new, |node| subjects::read(node, context, diagnostics));
@@ -180,6 +186,7 @@ fn read_file(
             connectors,
         },
         quotas,
+        rules,
         subjects,
         warnings: zeros.chain(warnings).collect(),
     })

@@ -300,3 +300,12 @@ fn the_topics_file_that_is_shipped_is_valid() {
         );
     }
 }
+
+#[test]
+fn each_invalid_rule_is_reported_with_its_line() {
+    let text = "topics: []\nrules:\n  - key:a publish topic:a\n  - key:a fly topic:a\n  - key: a\n";
+    let errors = read(text).unwrap_err();
+    assert_eq!(errors.len(), 2);
+    assert!(errors[0].starts_with("f:4:"), "{errors:?}");
+    assert!(errors[1].starts_with("f:5:"), "{errors:?}");
+}

@@ -224,7 +224,7 @@ fn add_access(
     for key in saved.access_keys.iter() {
         match state.access_keys.named(&key.name) {
             None if !is_related => drop(state.add_key(key)?),
-            Some(own) if own != key && scope == RestoreScope::TopicsAndAccess => {
+            Some(own) if !own.is_same_key(key) && scope == RestoreScope::TopicsAndAccess => {
                 namesakes.insert(format!("key:{}", key.name));
             }
             _ => {}
