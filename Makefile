@@ -395,6 +395,11 @@ test-kafka: $(NODE_TARGET) ## Write and read with Kafka's clients for Java, Go, 
 	@python3 -B -m unittest --quiet tests.kafka.history_test
 	@python3 -B -m tests.kafka $(NODE_DIRECTORY)/flotilla $(if $(CLIENTS),--clients $(CLIENTS))
 
+.PHONY: test-kafka-acls
+test-kafka-acls: $(NODE_TARGET) ## Compare the verdicts on 2,000 generated sets of ACLs with those of a real Kafka (SETS=, SEED=; needs Java and Maven)
+	@.ci/languages
+	@python3 -B -m tests.kafka_acls $(NODE_DIRECTORY)/flotilla $(if $(SETS),--sets $(SETS)) $(if $(SEED),--seed $(SEED))
+
 .PHONY: test-kafka-import
 test-kafka-import: $(NODE_TARGET) chaos-librdkafka ## Import from a real Kafka with TLS, kills, bad sources and planted differences, and go back (needs Java and Maven)
 	@.ci/languages
