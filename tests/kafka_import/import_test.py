@@ -1,5 +1,6 @@
 """Moves topics from a real Kafka. librdkafka writes them, and compares both sides independently of `verify`."""
 
+import contextlib
 import json
 import os
 import random
@@ -34,6 +35,8 @@ from confluent_kafka.admin import (
     ResourcePatternType,
     ResourceType,
 )
+
+from benches.comparison.machine import memory_mb
 
 from . import servers
 from .servers import (
@@ -443,6 +446,88 @@ class ImportTest(unittest.TestCase):
         self.step("cancel", 5)
         self.step("finish")
         self.assertEqual(committed(self.flotilla, "twice-group"), {("twice", 0): (2, "")})
+
+    def test_retention_that_was_raised_during_the_copy_deletes_nothing(self):
+        self.create("raised", config={"retention.ms": "1000"})
+        self.copy("raised")
+        configure(self.kafka, "raised", "retention.ms", "86400000")
+        write(self.kafka, "raised", ["kept"])
+        commit(self.kafka, "raised-group", TopicPartition("raised", 0, 1))
+        self.step("finish --quiet-for 3s")
+        self.assert_equal_partition("raised")
+        self.assertEqual(setting(self.flotilla, "raised", "retention.ms"), "86400000")
+
+    def test_copy_obeys_a_quota_of_kafka(self):
+        self.create("throttled")
+        write(self.kafka, "throttled", [random.randbytes(10_000) for _ in range(600)], **{"batch.size": 50_000})
+        tool = [*servers.java(), "org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", PLAINTEXT, "--alter", "--user", "mover"]
+        servers.run(self.directory, *tool, "--add-config", "consumer_byte_rate=400000")
+        self.addCleanup(servers.run, self.directory, *tool, "--delete-config", "consumer_byte_rate")
+        self.copy("throttled", expected="records: 600")
+
+    def test_memory_is_bounded_with_batches_that_expand(self):
+        self.create("expanding", 64, config={"max.message.bytes": "8000000"})
+        records = [{"partition": partition, "value": bytes(7_000_000)} for partition in range(64)]
+        write(self.kafka, "expanding", records, **{"compression.type": "zstd"})
+        # The second run compares the last batches.
+        for _ in range(2):
+            copying = self.start(f"import kafka copy --from {PLAINTEXT} --topic expanding")
+            peaks = []
+
+            def has_ended(copying=copying, peaks=peaks):
+                with contextlib.suppress(ProcessLookupError):
+                    peaks.append(memory_mb(copying.pid, "VmHWM"))
+                return copying.poll() is not None
+
+            until("the copy ends", has_ended)
+            self.assertEqual(copying.returncode, 0)
+            self.assertLess(max(peaks), 256)
+
+    def test_idle_copy_notices_that_it_is_canceled(self):
+        self.create("idle")
+        write(self.kafka, "idle", ["a"])
+        self.copy("idle")
+        self.copy("idle", "--replication-factor 3", 2, "repeat its .*--replication-factor")
+        write(self.kafka, "idle", ["b"])
+        following = self.start(f"import kafka copy --from {PLAINTEXT} --topic idle --follow")
+        until("the copy has followed", lambda: self.position() == 2)
+        self.command("restore --cancel")
+        self.assertEqual(following.wait(20), 4)
+
+    def test_purged_repartition_topic_is_no_error_on_either_side(self):
+        topic = "counter-repartition"
+        self.create(topic)
+        write(self.kafka, topic, ["a"] * 5)
+        self.copy("counter-*")
+        write(self.kafka, topic, ["b"] * 5)
+        delete_records(self.kafka, topic, 8)
+        self.step("finish")
+        self.assert_equal_partition(topic)
+        delete_records(self.flotilla, topic, 10)
+        self.create("counter-late")
+        self.step("verify", expected="(?s)only in Kafka: counter-late.*note: .* begins at offset 8 in Kafka, and at 10 here")
+
+    def test_truststores_of_java_are_read(self):
+        self.create("trusted")
+        login = re.sub(r"ssl\..*\n", "", (self.directory / "client.properties").read_text())
+        stores = {"store.jks": "-storetype JKS", "store.p12": "-storetype PKCS12", "legacy.p12": "-J-Dkeystore.pkcs12.legacy"}
+        for store, option in stores.items():
+            servers.run(self.directory, *f"keytool -importcert -noprompt -file ca.pem -keystore {store} -storepass secret {option}".split())
+        converted = servers.run(self.directory, "keytool", "-list", "-rfc", "-keystore", "legacy.p12", "-storepass", "secret")
+        (self.directory / "converted.pem").write_text(converted)
+        inline = " \\\n  ".join((self.directory / "ca.pem").read_text().splitlines())
+        for properties, code, expected in [
+            ("location=store.jks\nssl.keystore.location=", 0, "topics: 1"),
+            ("location=store.p12\nssl.truststore.password=secret", 0, "topics: 1"),
+            ("location=converted.pem", 0, "topics: 1"),
+            (f"certificates={inline}", 0, "topics: 1"),
+            ("location=store.p12\nssl.truststore.password=wrong", 2, "store.p12: ssl.truststore.password does not decrypt it"),
+            ("location=legacy.p12\nssl.truststore.password=secret", 2, "encryption is not supported.*keytool -list -rfc"),
+            ("location=missing.jks", 2, "cannot read the truststore missing.jks"),
+        ]:
+            with self.subTest(properties):
+                (self.directory / "other.properties").write_text(f"{login}ssl.truststore.{properties}\n")
+                self.step(f"check --from {SASL_SSL} --command-config other.properties --topic trusted", code, expected)
 
     def test_acl_with_another_meaning_needs_consent_and_opens_nothing(self):
         self.create("ledger")

@@ -96,7 +96,7 @@ const OWNERS: &Rows<'_> = &[
     ("openraft-rt", &["raft"]),
     ("openraft-rt-tokio", &["raft"]),
     ("opentelemetry-proto", &["otlp"]),
-    ("pkcs8", &["net"]),
+    ("pkcs8", &["import", "net"]),
     ("postgres-protocol", &["postgres"]),
     ("prometheus", &["monitor", "services"]),
     ("prost", &["protocol", "otlp", "protobuf"]),

@@ -16,7 +16,7 @@ use crate::partition::Partition;
 use crate::plan::{acls, quotas, settings};
 use crate::request::ImportRequest;
 use crate::selection::{Selection, matches};
-use crate::source::{Metadata, Source, SourceError, retry};
+use crate::source::{Metadata, OFFSETS_TOPIC, Source, SourceError, retry};
 use crate::target::Target;
 
 const SCHEMAS_TOPIC: &str = "_schemas";
@@ -96,6 +96,11 @@ pub(crate) async fn survey(
 
     let groups = Groups::read(source, &names, &request.selection).await?;
     findings.extend(group_findings(&groups));
+    if !groups.offsets.is_empty() && !metadata.topics.contains_key(OFFSETS_TOPIC) {
+        findings.push(Level::Warning.finding(format!(
+            "groups whose coordinator is offline would be missed: allow the user Describe on the topic {OFFSETS_TOPIC}"
+        )));
+    }
     let mut access = Access::default();
     access.add_acls(source, target, &metadata, &names).await?;
     access.add_quotas(source, target).await?;

@@ -1,9 +1,10 @@
 //! Decides whether the records of a partition are equal in both clusters.
 //!
 //! Each cluster compacts a topic at its own times. A record that only one of them has is therefore a difference only if it is the
-//! last one of its key.
+//! last one of its key. A tombstone that only one has is a difference if both have an earlier value, which takes a second pass to find.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::hash::{BuildHasher, RandomState};
 
 use flotilla_batch::Record;
@@ -41,6 +42,8 @@ pub(crate) struct Comparison {
     hasher: RandomState,
     /// By the hash of their key: records that only one side has, and that the other side has not superseded yet.
     unexplained: HashMap<(u64, Mismatch), u64>,
+    /// By the hash of their key: the offsets of tombstones that only one side has.
+    single_tombstones: HashMap<u64, (u64, Mismatch)>,
 }
 
 impl Comparison {
@@ -50,6 +53,7 @@ impl Comparison {
             verdict: Verdict::default(),
             hasher: RandomState::new(),
             unexplained: HashMap::new(),
+            single_tombstones: HashMap::new(),
         }
     }
 
@@ -66,6 +70,24 @@ impl Comparison {
             }
             Pair::OnlyInKafka(record) => self.add_single(record, Mismatch::OnlyInKafka),
             Pair::OnlyHere(record) => self.add_single(record, Mismatch::OnlyHere),
+        }
+    }
+
+    pub(crate) fn needs_second_pass(&self) -> bool {
+        !self.single_tombstones.is_empty()
+    }
+
+    /// Compaction removes a tombstone only after the earlier values of its key.
+    pub(crate) fn add_again(&mut self, pair: &Pair) {
+        if let Pair::Both(record, _) = pair
+            && record.value.is_some()
+            && let Some(key) = &record.key
+            && let Entry::Occupied(tombstone) =
+                self.single_tombstones.entry(self.hasher.hash_one(key))
+            && record.offset.get() < tombstone.get().0
+        {
+            let (offset, side) = tombstone.remove();
+            self.verdict.add(offset, side);
         }
     }
 
@@ -95,14 +117,19 @@ impl Comparison {
             }
             return;
         };
-        if record.value.is_none() {
-            // The other side has removed the tombstone, and with it the earlier records of its key.
-            self.explain(record, side);
-        } else if self.unexplained.len() < KAFKA_IMPORT_COMPACTED_KEYS_MAX {
-            self.unexplained
-                .insert((self.hasher.hash_one(key), side), offset);
-        } else {
+        let hash = self.hasher.hash_one(key);
+        self.unexplained.remove(&(hash, side));
+        if self.unexplained.len() + self.single_tombstones.len() >= KAFKA_IMPORT_COMPACTED_KEYS_MAX
+        {
             self.verdict.add(offset, Mismatch::Undecided);
+        } else if record.value.is_none() {
+            self.single_tombstones.insert(hash, (offset, side));
+        } else {
+            if side == Mismatch::OnlyInKafka {
+                // This cluster may have compacted the partition since the earlier record was read.
+                self.unexplained.remove(&(hash, Mismatch::OnlyHere));
+            }
+            self.unexplained.insert((hash, side), offset);
         }
     }
 
@@ -158,7 +185,35 @@ mod tests {
         for pair in pairs {
             comparison.add(pair);
         }
+        for pair in pairs {
+            comparison.add_again(pair);
+        }
         comparison.verdict().first
+    }
+
+    #[test]
+    fn missing_tombstone_is_a_difference_if_both_have_an_earlier_value() {
+        let both = |offset| {
+            Pair::Both(
+                record(offset, "a", Some("1")),
+                record(offset, "a", Some("1")),
+            )
+        };
+        let tombstone = Pair::OnlyInKafka(record(1, "a", None));
+        assert_eq!(
+            first_difference(true, &[both(0), tombstone.clone()]),
+            Some((1, Mismatch::OnlyInKafka))
+        );
+        assert_eq!(first_difference(true, &[tombstone, both(2)]), None);
+    }
+
+    #[test]
+    fn compaction_during_the_comparison_is_no_difference() {
+        let mut comparison = Comparison::new(true);
+        comparison.add(&Pair::OnlyHere(record(0, "a", Some("1"))));
+        comparison.add(&Pair::OnlyInKafka(record(1, "a", Some("2"))));
+        comparison.add_later(&record(2, "a", Some("3")));
+        assert_eq!(comparison.verdict().first, None);
     }
 
     #[test]

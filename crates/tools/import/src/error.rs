@@ -35,7 +35,7 @@ pub enum ImportError {
     NoImport { file: PathBuf },
     #[error("another command uses {}: stop it first", .file.display())]
     Busy { file: PathBuf },
-    #[error("{} belongs to an import of other topics: repeat its --topic and --exclude-topic, or {BEGIN_AGAIN}", .file.display())]
+    #[error("{} belongs to an import of other topics or replicas: repeat its --topic, --exclude-topic and --replication-factor, or {BEGIN_AGAIN}", .file.display())]
     OtherSelection { file: PathBuf },
     #[error("the import in {} has made its topics visible: use another --state for the next one", .file.display())]
     Finished { file: PathBuf },
@@ -134,6 +134,11 @@ pub enum ImportError {
         after: u64,
     },
     #[error(
+        "partition {partition} has records from offset {offset} on that Kafka has not replicated, so they cannot be read yet: wait \
+         until its replicas are in sync"
+    )]
+    Unreplicated { partition: Partition, offset: u64 },
+    #[error(
         "these groups have members in {cluster}: {groups}. Stop them, or leave them out with --exclude-group"
     )]
     GroupsActive {
@@ -141,7 +146,7 @@ pub enum ImportError {
         groups: String,
     },
     #[error(
-        "group {group} is still committing offsets in Kafka: stop its consumers, or leave it out with --exclude-group"
+        "the offsets of group {group} are still changing in Kafka: stop its consumers, or leave it out with --exclude-group"
     )]
     GroupCommits { group: String },
     #[error(

@@ -1,7 +1,7 @@
 //! Completes the copy when the source is quiet, and makes it visible.
 //!
 //! ```text
-//!   check ─► sample ─► catch up ─► sample again ─► ends ─► rules, quotas ─► names ─► settings, offsets of groups
+//!   check ─► sample ─► catch up ─► sample again ─► ends ─► rules, quotas ─► names ─► offsets of groups, settings
 //! ```
 //!
 //! The rules precede the names, so no topic is ever visible without its denials. After an interruption before the names, the next
@@ -27,8 +27,8 @@ use crate::observer::Observer;
 use crate::partition::Partition;
 use crate::plan::settings::differing_keys;
 use crate::source::{Bound, Metadata, Source, SourceError, retry};
-use crate::state::{GroupOffset, Phase};
-use crate::target::{Hidden, topic_name};
+use crate::state::{GroupOffset, Phase, TopicState};
+use crate::target::{Hidden, Target, topic_name};
 
 /// The applications are stopped meanwhile, so the user should hear of a problem soon.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -71,7 +71,7 @@ pub async fn finish(
 ) -> Result<FinishReport, ImportError> {
     let mut report = FinishReport::default();
     if !is_visible(&import.state, &import.target).await? {
-        import.return_to_copying().await?;
+        import.require_hidden().await?;
         // Only a finish that succeeds stores them.
         let mut selection = import.state.request.selection.clone();
         selection
@@ -101,11 +101,14 @@ pub async fn finish(
         seal(import).await?;
         import.target.grant(&access.rules).await?;
         import.target.set_quotas(&access.quotas).await?;
-        import.target.finish(import.state.restore_id).await?;
+        // The steps since the last sample can take long, and the next one cannot be undone.
+        refuse_uncopied(import).await?;
+        let topic = import.state.topics.first().ok_or(ImportError::Canceled)?;
+        import.target.finish(import.state.restore_id, topic).await?;
     }
     if import.state.phase != Phase::Finished {
         if let Err(error) = Box::pin(complete(import, observer)).await {
-            observer.note("the topics are visible, but offsets of groups may be missing: run `finish` again before you start consumers");
+            observer.note("the topics are visible, but offsets of groups and settings may be missing: run `finish` again before you start consumers");
             return Err(error);
         }
         import.state.phase = Phase::Finished;
@@ -193,11 +196,13 @@ async fn refuse_active(import: &Import, groups: &Groups) -> Result<(), ImportErr
     Ok(())
 }
 
-/// Consumers that choose their own partitions commit without being members. Both lists are sorted.
+/// Consumers that choose their own partitions commit without being members. A group that only one list has may have been
+/// missed while its coordinator moved. Both lists are sorted.
 fn refuse_commits(before: &[GroupOffset], after: &[GroupOffset]) -> Result<(), ImportError> {
     let before = by_group(before);
-    for (group, offsets) in by_group(after) {
-        if before.get(group) != Some(&offsets) {
+    let after = by_group(after);
+    for &group in before.keys().chain(after.keys()) {
+        if before.get(group) != after.get(group) {
             return Err(ImportError::GroupCommits {
                 group: group.to_owned(),
             });
@@ -241,6 +246,44 @@ async fn copy_rest(
     Ok(after)
 }
 
+/// With `acks=1`, Kafka acknowledges records above its high watermark, which stands still while a replica is missing.
+async fn refuse_uncopied(import: &Import) -> Result<(), ImportError> {
+    let names = import.state.topic_names();
+    let partitions = import.state.partitions();
+    let source = &import.source;
+    let (written, ends) = retry(|| async {
+        let metadata = source.newest_metadata(&names).await?;
+        let written = source
+            .offsets(&metadata, &partitions, Bound::Written)
+            .await?;
+        let ends = source.offsets(&metadata, &partitions, Bound::End).await?;
+        Ok((written, ends))
+    })
+    .await?;
+    for (partition, state) in import
+        .state
+        .topics
+        .iter()
+        .flat_map(TopicState::each_partition)
+    {
+        let end = ends[&partition];
+        if end != state.position {
+            return Err(ImportError::StillWritten {
+                partition,
+                before: state.position,
+                after: end,
+            });
+        }
+        if written[&partition] > end {
+            return Err(ImportError::Unreplicated {
+                partition,
+                offset: end,
+            });
+        }
+    }
+    Ok(())
+}
+
 async fn quiet_bounds(import: &Import) -> Result<Bounds, ImportError> {
     let bounds = Bounds::read(&import.source, &import.state.partitions()).await?;
     import.state.check_identity(&bounds.metadata)?;
@@ -274,24 +317,8 @@ async fn seal(import: &Import) -> Result<(), ImportError> {
 
 /// The steps that need the names of the topics.
 async fn complete(import: &Import, observer: &mut dyn Observer) -> Result<(), ImportError> {
-    let target = &import.target;
     let mut ends = BTreeMap::new();
     for topic in &import.state.topics {
-        let keys = differing_keys(&topic.config, &target.config(&topic.name).await?);
-        if !keys.is_empty() {
-            let reset = keys
-                .into_iter()
-                .filter(|key| !topic.config.contains_key(key))
-                .collect();
-            let altered = target
-                .admin
-                .alter_topic(&topic_name(&topic.name)?, topic.config.clone(), reset)
-                .await;
-            altered.map_err(ImportError::cluster(format!(
-                "update the settings of topic {}",
-                topic.name
-            )))?;
-        }
         for (partition, state) in topic.each_partition() {
             ends.insert(partition, (topic.id, state.position));
         }
@@ -306,7 +333,30 @@ async fn complete(import: &Import, observer: &mut dyn Observer) -> Result<(), Im
             observer.note(&warning);
         }
     }
+    for topics in import.state.topics.chunks(CONCURRENT_CALLS) {
+        let mut calls = Vec::new();
+        for topic in topics {
+            calls.push(apply_settings(&import.target, topic));
+        }
+        try_join_all(calls).await?;
+    }
     Ok(())
+}
+
+async fn apply_settings(target: &Target, topic: &TopicState) -> Result<(), ImportError> {
+    let mut keys = differing_keys(&topic.config, &target.config(&topic.name).await?);
+    if keys.is_empty() {
+        return Ok(());
+    }
+    keys.retain(|key| !topic.config.contains_key(key));
+    let name = topic_name(&topic.name)?;
+    let altered = target
+        .admin
+        .alter_topic(&name, topic.config.clone(), keys)
+        .await;
+    altered.map(drop).map_err(ImportError::cluster(format!(
+        "update the settings of topic {name}"
+    )))
 }
 
 /// `ends` has the id of the topic and the end of each partition. Returns warnings.
@@ -377,7 +427,7 @@ impl Bounds {
             .iter()
             .map(|partition| partition.topic.clone())
             .collect();
-        let metadata = source.metadata(Some(&Vec::from_iter(topics))).await?;
+        let metadata = source.newest_metadata(&Vec::from_iter(topics)).await?;
         // In this order, a write in between does not look like an open transaction.
         Ok(Self {
             starts: source.offsets(&metadata, partitions, Bound::Start).await?,
@@ -385,5 +435,24 @@ impl Bounds {
             stable_ends: source.offsets(&metadata, partitions, Bound::Stable).await?,
             metadata,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn group_must_be_in_both_samples() {
+        let offsets = [GroupOffset {
+            group: "billing".to_owned(),
+            topic: "orders".to_owned(),
+            partition: 0,
+            offset: 7,
+            metadata: String::new(),
+        }];
+        assert!(refuse_commits(&offsets, &offsets).is_ok());
+        assert!(refuse_commits(&offsets, &[]).is_err());
+        assert!(refuse_commits(&[], &offsets).is_err());
     }
 }

@@ -35,6 +35,7 @@ impl Import {
             Some(mut state) if state.phase != Phase::Beginning => {
                 let (before, now) = (&state.request.selection, &request.selection);
                 if (&before.topics, &before.excluded_topics) != (&now.topics, &now.excluded_topics)
+                    || state.request.replication_factor != request.replication_factor
                 {
                     state.refuse_if_finished(&file)?;
                     return Err(ImportError::OtherSelection {
@@ -75,7 +76,7 @@ impl Import {
     }
 
     /// Fails unless the cluster has the hidden topics. An interrupted `finish` has then changed nothing that a copy cannot follow.
-    pub(crate) async fn return_to_copying(&mut self) -> Result<(), ImportError> {
+    pub(crate) async fn require_hidden(&self) -> Result<(), ImportError> {
         if self.state.phase == Phase::Beginning
             || !self.target.is_unfinished(self.state.restore_id).await?
         {
@@ -86,9 +87,7 @@ impl Import {
             }
             return Err(ImportError::Canceled);
         }
-        self.state.phase = Phase::Copying;
-        self.state.offsets.clear();
-        self.save()
+        Ok(())
     }
 
     /// Reads the settings again, and returns what does not carry over.
@@ -128,6 +127,10 @@ pub(crate) async fn is_visible(state: &State, target: &Target) -> Result<bool, I
     if !matches!(state.phase, Phase::Finishing | Phase::Finished) {
         return Ok(false);
     }
+    // This call also makes the node catch up, so that its list of topics is current.
+    if target.is_unfinished(state.restore_id).await? {
+        return Ok(false);
+    }
     let ids = target.topic_ids().await?;
     Ok(state
         .topics
@@ -147,9 +150,13 @@ async fn begin(
     if count(&survey.report.findings, Level::Error) > 0 {
         return Err(ImportError::Blocked);
     }
+    let mut topics = survey.topics.clone();
+    for topic in &mut topics {
+        topic.config = settings::without_deletion(&topic.config);
+    }
     let call = BeginImportRequest {
         restore_id: rand::random(),
-        topics: survey.topics,
+        topics,
         replication_factor: request.replication_factor,
         dry_run: false,
     };
@@ -175,7 +182,7 @@ async fn begin(
         in_step_at_ms: target.now_ms(),
         ..PartitionState::default()
     };
-    for (topic, hidden_name) in call.topics.into_iter().zip(hidden_names) {
+    for (topic, hidden_name) in survey.topics.into_iter().zip(hidden_names) {
         state.topics.push(TopicState {
             source_id: survey.metadata.topics[&topic.name].id.clone(),
             id: *ids.get(&hidden_name).ok_or(ImportError::Canceled)?,

@@ -17,4 +17,7 @@ pub struct Progress {
     pub bytes: u64,
     /// The number of offsets in Kafka after those that are copied.
     pub lag: u64,
+    /// Whether the last attempt has failed, so that the lag may be larger.
+    #[serde(skip)]
+    pub is_failing: bool,
 }

@@ -6,20 +6,27 @@ use std::ops::Range;
 use std::slice::from_ref;
 
 use flotilla_batch::{Record, RecordBatch};
-use flotilla_client::{Client, FetchOptions, Offset, OffsetSpec, PartitionIndex, TopicName};
+use flotilla_client::{
+    Client, ErrorCode, FetchOptions, Offset, OffsetSpec, PartitionIndex, TopicName,
+};
+use tokio::sync::Semaphore;
 
 use crate::comparison::Pair;
 use crate::error::ImportError;
 use crate::partition::Partition;
 use crate::source::batches::{Committed, committed};
 use crate::source::{
-    Bound, FetchPosition, FetchedPartition, KafkaCode, Source, SourceError, retry, take_partition,
+    Bound, FetchPosition, FetchedPartition, KafkaCode, Metadata, Source, SourceError, retry,
+    take_partition,
 };
 
 const FETCH_BYTES_MAX: usize = 2 << 20;
 const FETCH_RECORDS_MAX: usize = 10_000;
 /// The first fetch is small, because a check of continuity needs only a few records.
 const FIRST_FETCH_BYTES: usize = 32 << 10;
+
+/// Each validation holds a decompressed batch, which can be a thousand times as large as its part of a response.
+static VALIDATIONS: Semaphore = Semaphore::const_new(3);
 
 pub(crate) struct Pairs<'a> {
     original: Original<'a>,
@@ -29,6 +36,8 @@ pub(crate) struct Pairs<'a> {
 /// The committed records in Kafka.
 pub(crate) struct Original<'a> {
     source: &'a Source,
+    /// `None` after the leader that it names has failed.
+    metadata: Option<&'a Metadata>,
     partition: &'a Partition,
     /// The offsets that are wanted. The start follows the log start in Kafka.
     wanted: Range<u64>,
@@ -43,6 +52,8 @@ pub(crate) struct Stored<'a> {
     topic: TopicName,
     partition: &'a Partition,
     unread: Range<u64>,
+    /// The log start, if it has overtaken this reader.
+    deleted_end: Option<Offset>,
     records: VecDeque<Record>,
 }
 
@@ -51,7 +62,7 @@ impl<'a> Pairs<'a> {
         Self { original, copy }
     }
 
-    /// In the order of offsets. Records that Kafka has deleted meanwhile are left out.
+    /// In the order of offsets. Records that either side has deleted meanwhile are left out.
     pub(crate) async fn next(&mut self) -> Result<Option<Pair>, ImportError> {
         loop {
             let order = match (self.original.peek().await?, self.copy.peek().await?) {
@@ -64,6 +75,11 @@ impl<'a> Pairs<'a> {
             let copy = self.copy.records.pop_front_if(|_| order.is_ge());
             match (original, copy) {
                 (Some(original), Some(copy)) => return Ok(Some(Pair::Both(original, copy))),
+                (Some(original), None)
+                    if self
+                        .copy
+                        .deleted_end
+                        .is_some_and(|end| original.offset < end) => {}
                 (Some(original), None) => return Ok(Some(Pair::OnlyInKafka(original))),
                 (None, Some(copy)) if copy.offset.get() >= self.original.wanted.start => {
                     return Ok(Some(Pair::OnlyHere(copy)));
@@ -77,11 +93,13 @@ impl<'a> Pairs<'a> {
 impl<'a> Original<'a> {
     pub(crate) const fn new(
         source: &'a Source,
+        metadata: &'a Metadata,
         partition: &'a Partition,
         wanted: Range<u64>,
     ) -> Self {
         Self {
             source,
+            metadata: Some(metadata),
             partition,
             next_fetch: wanted.start,
             wanted,
@@ -112,7 +130,7 @@ impl<'a> Original<'a> {
 
     async fn read(&mut self) -> Result<(), ImportError> {
         let offset = self.next_fetch;
-        let fetched = match retry(|| self.fetch()).await {
+        let fetched = match self.fetch().await {
             Err(error) if error.code() == Some(KafkaCode::OFFSET_OUT_OF_RANGE) => {
                 let start = retry(|| self.log_start()).await?;
                 if start <= offset {
@@ -137,11 +155,25 @@ impl<'a> Original<'a> {
         Ok(())
     }
 
-    async fn fetch(&self) -> Result<FetchedPartition, SourceError> {
-        let metadata = self
-            .source
-            .metadata(Some(from_ref(&self.partition.topic)))
-            .await?;
+    async fn fetch(&mut self) -> Result<FetchedPartition, SourceError> {
+        if let Some(metadata) = self.metadata {
+            match self.fetch_from_leader(metadata).await {
+                Err(error) if error.is_transient() => self.metadata = None,
+                done => return done,
+            }
+        }
+        let topics = from_ref(&self.partition.topic);
+        retry(|| async {
+            let metadata = self.source.metadata(Some(topics)).await?;
+            self.fetch_from_leader(&metadata).await
+        })
+        .await
+    }
+
+    async fn fetch_from_leader(
+        &self,
+        metadata: &Metadata,
+    ) -> Result<FetchedPartition, SourceError> {
         let leader = metadata.leader(self.partition)?;
         let position = FetchPosition {
             partition: self.partition.clone(),
@@ -187,6 +219,7 @@ impl<'a> Stored<'a> {
             topic,
             partition,
             unread: wanted,
+            deleted_end: None,
             records: VecDeque::new(),
         }
     }
@@ -213,11 +246,19 @@ impl<'a> Stored<'a> {
         );
         options.records_max = FETCH_RECORDS_MAX;
         let operation = format!("read partition {} at offset {offset}", self.partition);
-        let fetched = self
-            .client
-            .fetch(options)
-            .await
-            .map_err(ImportError::cluster(operation))?;
+        let fetched = match self.client.fetch(options.clone()).await {
+            Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
+                options.start = OffsetSpec::Earliest;
+                let earliest = self.client.fetch(options).await;
+                let earliest = earliest.map_err(ImportError::cluster(&operation))?;
+                if earliest.start.get() <= offset {
+                    return Err(ImportError::cluster(operation)(error));
+                }
+                self.deleted_end = Some(earliest.start);
+                earliest
+            }
+            fetched => fetched.map_err(ImportError::cluster(operation))?,
+        };
         if fetched.next.get() <= offset {
             return Err(ImportError::Stalled {
                 cluster: "this cluster",
@@ -248,6 +289,7 @@ pub(crate) async fn select(
     fetched: FetchedPartition,
     offset: u64,
 ) -> Result<Committed, ImportError> {
+    let _permit = VALIDATIONS.acquire().await;
     let selected = tokio::task::spawn_blocking(move || committed(&fetched, offset)).await;
     selected
         .expect("invariant: reading batches does not panic")

@@ -28,7 +28,8 @@ pub(crate) enum Phase {
     /// The cluster may have hidden topics, which the file does not name yet.
     Beginning,
     Copying,
-    /// The positions are the ends in Kafka. The topics may be visible.
+    /// The topics may be visible. If so, the positions are the ends in Kafka. A later copy keeps this phase, because the
+    /// last call of an interrupted finish can take effect late.
     Finishing,
     Finished,
 }
@@ -88,6 +89,11 @@ impl State {
 }
 
 impl TopicState {
+    /// Kafka Streams deletes the records of such a topic as soon as it has processed them.
+    pub(crate) fn is_repartition_topic(&self) -> bool {
+        self.name.ends_with("-repartition")
+    }
+
     pub(crate) fn each_partition(&self) -> impl Iterator<Item = (Partition, PartitionState)> {
         let partitions = self.partitions.iter().zip(0..);
         partitions.map(|(state, index)| (Partition::new(&self.name, index), *state))

@@ -1,6 +1,7 @@
 //! The calls to the cluster that receives an import.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use flotilla_batch::RecordBatch;
 use flotilla_client::admin::QuotaOptions;
@@ -14,12 +15,14 @@ use flotilla_client::internal::{committed_offsets, list_topics_with_internal};
 use flotilla_client::{
     AccessQuestion, Admin, ApiError, Client, ClientError, ErrorCode, GroupId, Timestamp, TopicName,
 };
+use tokio::time::sleep;
 
 use crate::error::ImportError;
 use crate::partition::Partition;
 use crate::source::CommittedOffset;
-use crate::state::PartitionState;
+use crate::state::{PartitionState, TopicState};
 
+const FINISH_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RULES_PER_CALL: usize = 500;
 const QUOTAS_PER_CALL: usize = 100;
 /// With the longest metadata, they take half of a message.
@@ -69,14 +72,29 @@ impl Target {
         Ok(described.restore_id == restore_id)
     }
 
-    pub(crate) async fn finish(&self, restore_id: u64) -> Result<(), ImportError> {
-        let finished = self
-            .backups
-            .call(&FinishRestoreRequest { restore_id })
-            .await;
-        finished
-            .map(drop)
-            .map_err(ImportError::cluster("make the topics visible"))
+    /// Returns when this topic of the import is visible, and with it all others. The response can come much later, because the node
+    /// waits for the archive, and the groups need their offsets first.
+    pub(crate) async fn finish(
+        &self,
+        restore_id: u64,
+        topic: &TopicState,
+    ) -> Result<(), ImportError> {
+        let request = FinishRestoreRequest { restore_id };
+        tokio::select! {
+            finished = self.backups.call(&request) => {
+                finished.map(drop).map_err(ImportError::cluster("make the topics visible"))
+            }
+            visible = self.wait_until_visible(topic) => visible,
+        }
+    }
+
+    async fn wait_until_visible(&self, topic: &TopicState) -> Result<(), ImportError> {
+        loop {
+            sleep(FINISH_POLL_INTERVAL).await;
+            if self.topic_ids().await?.get(&topic.name) == Some(&topic.id) {
+                return Ok(());
+            }
+        }
     }
 
     pub(crate) async fn cancel(&self, restore_id: u64) -> Result<(), ImportError> {

@@ -1,13 +1,15 @@
 //! Compares a finished import with its source. Applications may already use the topics here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_client::OffsetSpec;
 use futures::future::try_join_all;
 use serde::Serialize;
 
+use crate::check::selected_topics;
 use crate::comparison::{Comparison, Verdict};
 use crate::error::ImportError;
+use crate::finding::listed;
 use crate::finish::{Bounds, storable_metadata};
 use crate::groups::{Groups, by_group};
 use crate::import::Import;
@@ -15,7 +17,7 @@ use crate::observer::{Observer, Progress};
 use crate::partition::Partition;
 use crate::plan::settings::{self, differing_keys};
 use crate::records::{Original, Pairs, Stored};
-use crate::source::retry;
+use crate::source::{Metadata, retry};
 use crate::state::{PartitionState, Phase, TopicState};
 use crate::target::topic_name;
 
@@ -89,6 +91,16 @@ impl<'a> Verifier<'a> {
             });
         }
         let ids = import.target.topic_ids().await?;
+        let all = retry(|| import.source.metadata(None)).await?;
+        let mut added = selected_topics(&all, &import.state.request.selection);
+        added.retain(|name| !names.contains(name) && !ids.contains_key(name));
+        if !added.is_empty() {
+            let note = format!(
+                "these topics were created after the copy began, and exist only in Kafka: {}",
+                listed(&added)
+            );
+            self.report.notes.push(note);
+        }
         let mut topics = Vec::new();
         for topic in &import.state.topics {
             let difference = match topic.check_identity(&metadata) {
@@ -137,8 +149,8 @@ impl<'a> Verifier<'a> {
             .map(|(partition, _)| partition.clone())
             .collect();
         let bounds = Bounds::read(&import.source, &names).await?;
-        let starts = offsets_here(import, topic, OffsetSpec::Earliest).await?;
-        let ends = offsets_here(import, topic, OffsetSpec::Latest).await?;
+        let starts = offsets_here(import, &topic.name, OffsetSpec::Earliest).await?;
+        let ends = offsets_here(import, &topic.name, OffsetSpec::Latest).await?;
         if ends.len() != partitions.len() {
             let difference = format!(
                 "topic {} has {} partitions in Kafka, and {} here",
@@ -155,7 +167,7 @@ impl<'a> Verifier<'a> {
                     start: starts.get(&partition.index).copied().unwrap_or(0),
                     end: ends.get(&partition.index).copied().unwrap_or(0),
                 };
-                self.compare_bounds(partition, *state, &bounds, here);
+                self.compare_bounds(topic, partition, *state, &bounds, here);
                 let start = here.start.max(bounds.starts[partition]);
                 let end = state
                     .position
@@ -164,9 +176,9 @@ impl<'a> Verifier<'a> {
                 if depth == Depth::Everything {
                     comparisons.push(compare_records(
                         import,
+                        &bounds.metadata,
                         partition,
                         start..end,
-                        here.end,
                         is_compacted,
                     ));
                 }
@@ -193,6 +205,7 @@ impl<'a> Verifier<'a> {
 
     fn compare_bounds(
         &mut self,
+        topic: &TopicState,
         partition: &Partition,
         finished: PartitionState,
         kafka: &Bounds,
@@ -214,10 +227,17 @@ impl<'a> Verifier<'a> {
             differences.push(format!("partition {partition} ends at offset {} here, and has ended at {final_end} in Kafka", here.end));
         }
         if here.start > start && start < final_end {
-            differences.push(format!(
+            let line = format!(
                 "partition {partition} begins at offset {start} in Kafka, and at {} here",
                 here.start
-            ));
+            );
+            let is_displaced =
+                here.end > final_end && settings::limit(&topic.config, "retention_bytes").is_some();
+            if is_displaced || topic.is_repartition_topic() {
+                self.report.notes.push(line);
+            } else {
+                differences.push(line);
+            }
         }
         if here.start < start {
             let note = format!(
@@ -296,6 +316,10 @@ impl<'a> Verifier<'a> {
                 self.report.differences.push(difference);
             }
         }
+        for group in BTreeSet::from_iter(groups.with_pending_offsets) {
+            let difference = format!("group {group} has offsets in an open transaction in Kafka");
+            self.report.differences.push(difference);
+        }
         for group in groups.with_members {
             self.report
                 .differences
@@ -308,14 +332,14 @@ impl<'a> Verifier<'a> {
 /// By the index of the partition.
 async fn offsets_here(
     import: &Import,
-    topic: &TopicState,
+    topic: &str,
     spec: OffsetSpec,
 ) -> Result<BTreeMap<u32, u64>, ImportError> {
-    let failure = || ImportError::cluster(format!("list the offsets of topic {}", topic.name));
+    let failure = || ImportError::cluster(format!("list the offsets of topic {topic}"));
     let listed = import
         .target
         .admin
-        .list_offsets(&topic_name(&topic.name)?, &[], spec)
+        .list_offsets(&topic_name(topic)?, &[], spec)
         .await;
     let mut offsets = BTreeMap::new();
     for listed in listed.map_err(failure())? {
@@ -329,26 +353,40 @@ async fn offsets_here(
 
 async fn compare_records(
     import: &Import,
+    metadata: &Metadata,
     partition: &Partition,
     offsets: std::ops::Range<u64>,
-    end_here: u64,
     is_compacted: bool,
 ) -> Result<Verdict, ImportError> {
     let client = &import.target.client;
     let topic = topic_name(&partition.topic)?;
     let mut comparison = Comparison::new(is_compacted);
-    let mut later = Stored::new(client, topic.clone(), partition, offsets.end..end_here);
-    let mut pairs = Pairs::new(
-        Original::new(&import.source, partition, offsets.clone()),
-        Stored::new(client, topic, partition, offsets),
-    );
+    let read_both = || {
+        Pairs::new(
+            Original::new(&import.source, metadata, partition, offsets.clone()),
+            Stored::new(client, topic.clone(), partition, offsets.clone()),
+        )
+    };
+    let mut pairs = read_both();
     while let Some(pair) = pairs.next().await? {
         comparison.add(&pair);
     }
-    while comparison.has_unexplained()
-        && let Some(record) = later.next().await?
+    pairs = read_both();
+    while comparison.needs_second_pass()
+        && let Some(pair) = pairs.next().await?
     {
-        comparison.add_later(&record);
+        comparison.add_again(&pair);
+    }
+    if comparison.has_unexplained() {
+        // Records that were written during the comparison count too.
+        let ends = offsets_here(import, &partition.topic, OffsetSpec::Latest).await?;
+        let end = ends.get(&partition.index).copied().unwrap_or(offsets.end);
+        let mut later = Stored::new(client, topic, partition, offsets.end..end);
+        while comparison.has_unexplained()
+            && let Some(record) = later.next().await?
+        {
+            comparison.add_later(&record);
+        }
     }
     Ok(comparison.verdict())
 }

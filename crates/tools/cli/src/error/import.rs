@@ -24,6 +24,7 @@ pub(super) fn exit(error: &ImportError) -> Exit {
         | ImportError::Finished { .. }
         | ImportError::OpenTransaction { .. }
         | ImportError::StillWritten { .. }
+        | ImportError::Unreplicated { .. }
         | ImportError::GroupsActive { .. }
         | ImportError::GroupCommits { .. } => Exit::Conflict,
         _ => Exit::Failed,

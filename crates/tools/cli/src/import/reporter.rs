@@ -56,8 +56,13 @@ pub(super) fn line_of(finding: &Finding) -> String {
 
 pub(super) fn copied(progress: Progress) -> String {
     let mebibytes = progress.bytes as f64 / f64::from(1 << 20);
+    let remark = if progress.is_failing {
+        " or more (retrying)"
+    } else {
+        ""
+    };
     format!(
-        "copied: records: {}, MiB: {mebibytes:.1}, lag: {}",
+        "copied: records: {}, MiB: {mebibytes:.1}, lag: {}{remark}",
         progress.records, progress.lag
     )
 }

@@ -21,6 +21,8 @@ use crate::target::Target;
 /// After this time, a lane begins no further fetch.
 const SLICE: Duration = Duration::from_secs(1);
 const CONCURRENT_PROOFS: usize = 8;
+/// The sum of the largest batches of the partitions whose continuity is being proven. A proof holds about three of them.
+pub(super) const PROOF_MEBIBYTES_MAX: u64 = 16;
 const CONCURRENT_LOADS: usize = 32;
 
 /// What the lanes of a round share.
@@ -32,6 +34,7 @@ pub(super) struct Round<'a> {
     pub(super) skips_deleted: bool,
     /// Bounds the number of responses in memory.
     pub(super) running_lanes: Semaphore,
+    pub(super) proof_mebibytes: Semaphore,
 }
 
 /// Partitions with the same leader, each with its leader epoch.
@@ -115,8 +118,16 @@ impl Lane<'_> {
                     end: ends[&copy.partition],
                 };
                 proofs.push(async move {
-                    copy.prove_continuity(round.source, round.target, extent, round.skips_deleted)
-                        .await?;
+                    let mebibytes = (copy.batch_bytes_max >> 20).clamp(1, PROOF_MEBIBYTES_MAX);
+                    let _permit = round.proof_mebibytes.acquire_many(mebibytes as u32).await;
+                    copy.prove_continuity(
+                        round.source,
+                        round.metadata,
+                        round.target,
+                        extent,
+                        round.skips_deleted,
+                    )
+                    .await?;
                     copy.proven_epoch = Some(*epoch);
                     Ok(())
                 });

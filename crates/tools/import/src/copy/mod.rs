@@ -15,7 +15,7 @@ use futures::future::join_all;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use self::lane::{Lane, Round};
+use self::lane::{Lane, PROOF_MEBIBYTES_MAX, Round};
 use self::partition::PartitionCopy;
 use self::throttle::Throttle;
 use crate::error::ImportError;
@@ -57,7 +57,7 @@ pub async fn copy(
     options: CopyOptions,
     observer: &mut dyn Observer,
 ) -> Result<Progress, ImportError> {
-    import.return_to_copying().await?;
+    import.require_hidden().await?;
     import.update_settings().await?;
     catch_up(import, options, observer).await
 }
@@ -95,6 +95,11 @@ impl Copier<'_> {
             let before = self.progress();
             let outcome = self.run_round().await;
             self.publish();
+            let progress = Progress {
+                is_failing: outcome.is_err(),
+                ..self.progress()
+            };
+            self.observer.progress(progress);
             match outcome {
                 Ok(()) => {
                     if failing_since.take().is_some() {
@@ -135,6 +140,8 @@ impl Copier<'_> {
     /// Returns the most serious error.
     async fn run_round(&mut self) -> Result<(), ImportError> {
         let import = &*self.import;
+        // Without new records, no other call would notice that the copy is gone.
+        import.require_hidden().await?;
         let metadata = import
             .source
             .metadata(Some(&import.state.topic_names()))
@@ -167,6 +174,7 @@ impl Copier<'_> {
             throttle: &self.throttle,
             skips_deleted: self.options.skips_deleted,
             running_lanes: Semaphore::new(RUNNING_LANES_MAX),
+            proof_mebibytes: Semaphore::new(PROOF_MEBIBYTES_MAX as usize),
         };
         let started_at = Instant::now();
         let mut running = Vec::new();
@@ -209,8 +217,6 @@ impl Copier<'_> {
                 self.observer.note(&note);
             }
         }
-        let progress = self.progress();
-        self.observer.progress(progress);
     }
 
     fn report_open_transactions(&mut self, age_min: Duration) {

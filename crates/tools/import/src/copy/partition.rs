@@ -7,8 +7,9 @@ use crate::comparison::Pair;
 use crate::error::ImportError;
 use crate::observer::Progress;
 use crate::partition::Partition;
+use crate::plan::settings;
 use crate::records::{Original, Pairs, Stored, select};
-use crate::source::{FetchedPartition, Source};
+use crate::source::{FetchedPartition, Metadata, Source};
 use crate::state::{PartitionState, TopicState};
 use crate::target::{Hidden, Target, topic_name};
 
@@ -19,6 +20,8 @@ pub(super) struct PartitionCopy {
     pub(super) partition: Partition,
     hidden_name: String,
     delete_retention_ms: Option<u64>,
+    is_repartition_topic: bool,
+    pub(super) batch_bytes_max: u64,
     pub(super) state: PartitionState,
     /// The leader epoch in Kafka for which continuity is proven. Only a new leader can have other records.
     pub(super) proven_epoch: Option<i32>,
@@ -46,6 +49,8 @@ impl PartitionCopy {
             partition,
             hidden_name: topic.hidden_name.clone(),
             delete_retention_ms: topic.delete_retention_ms,
+            is_repartition_topic: topic.is_repartition_topic(),
+            batch_bytes_max: settings::limit(&topic.config, "max_record_bytes").unwrap_or(u64::MAX),
             state,
             proven_epoch: None,
             stable_end: 0,
@@ -70,6 +75,7 @@ impl PartitionCopy {
     pub(super) async fn prove_continuity(
         &mut self,
         source: &Source,
+        metadata: &Metadata,
         target: &Target,
         extent: Extent,
         skips_deleted: bool,
@@ -89,7 +95,7 @@ impl PartitionCopy {
                 end: extent.end,
             });
         }
-        if position < extent.start {
+        if position < extent.start && !self.is_repartition_topic {
             if !skips_deleted {
                 return Err(ImportError::Overtaken {
                     partition,
@@ -101,10 +107,10 @@ impl PartitionCopy {
                 "warning: Kafka has deleted the offsets {position} to {} of partition {partition} before they were copied",
                 extent.start - 1
             ));
-            position = extent.start;
         }
+        position = position.max(extent.start);
         let start = end.saturating_sub(COMPARED_OFFSETS).max(extent.start);
-        self.compare(source, &target.client, start, end, position)
+        self.compare(source, metadata, &target.client, start, end, position)
             .await?;
         self.state.end = end;
         self.state.position = position;
@@ -115,13 +121,14 @@ impl PartitionCopy {
     async fn compare(
         &self,
         source: &Source,
+        metadata: &Metadata,
         client: &Client,
         start: u64,
         end: u64,
         position: u64,
     ) -> Result<(), ImportError> {
         let mut pairs = Pairs::new(
-            Original::new(source, &self.partition, start..position),
+            Original::new(source, metadata, &self.partition, start..position),
             Stored::new(
                 client,
                 topic_name(&self.hidden_name)?,

@@ -34,6 +34,11 @@ pub(crate) fn plan(quotas: &[Quota], existing: &BTreeMap<String, QuotaLimits>) -
         if let Ok(principal) = principal(quota)
             && !limits.is_empty()
         {
+            if principal == "*" && !existing.contains_key(&principal) {
+                plan.findings.push(Level::Warning.finding(
+                    "the default quota of Kafka also limits the present users of this cluster: --without-quotas leaves it out",
+                ));
+            }
             plan.updates
                 .push(QuotaUpdate::new(principal, limits, Vec::new()));
         }
@@ -121,6 +126,7 @@ mod tests {
             plan.updates[1].set.get(QuotaKind::WriteRate),
             Some(1_000_000)
         );
-        assert_eq!(plan.findings.len(), 4);
+        assert_eq!(plan.findings.len(), 5);
+        assert_eq!(plan.findings[0].level, Level::Warning);
     }
 }

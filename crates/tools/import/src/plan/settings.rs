@@ -48,6 +48,31 @@ pub(crate) fn delete_retention_ms(config: &Config) -> Option<u64> {
         .ok()
 }
 
+/// The configuration with which a topic becomes visible. It deletes nothing, because the settings in Kafka can change during the copy.
+pub(crate) fn without_deletion(config: &Config) -> Config {
+    let mut config = config.clone();
+    for (key, value) in [
+        ("cleanup_policy", "delete"),
+        ("retention_bytes", "-1"),
+        ("retention_ms", "-1"),
+    ] {
+        config.insert(key.to_owned(), value.to_owned());
+    }
+    for key in [
+        "kafka.cleanup.policy",
+        "kafka.retention.bytes",
+        "kafka.retention.ms",
+    ] {
+        config.remove(key);
+    }
+    config
+}
+
+/// `None` if the key is missing, or has no limit.
+pub(crate) fn limit(config: &Config, key: &str) -> Option<u64> {
+    config.get(key)?.parse().ok()
+}
+
 /// The keys with an effect whose values differ.
 pub(crate) fn differing_keys(wanted: &Config, actual: &Config) -> Vec<String> {
     let mut keys = Vec::new();

@@ -57,7 +57,7 @@ pub struct Refusal {
 pub(crate) struct KafkaCode(pub(crate) i16);
 
 /// The codes that end without an action of the user.
-const TRANSIENT: [(i16, &str); 14] = [
+const TRANSIENT: [(i16, &str); 15] = [
     (3, "UNKNOWN_TOPIC_OR_PARTITION"),
     (5, "LEADER_NOT_AVAILABLE"),
     (6, "NOT_LEADER_OR_FOLLOWER"),
@@ -72,6 +72,10 @@ const TRANSIENT: [(i16, &str); 14] = [
     (75, "UNKNOWN_LEADER_EPOCH"),
     (78, "OFFSET_NOT_AVAILABLE"),
     (88, "UNSTABLE_OFFSET_COMMIT"),
+    (
+        89,
+        "THROTTLING_QUOTA_EXCEEDED: raise the consumer_byte_rate of the user",
+    ),
 ];
 const DENIALS: [(i16, &str); 3] = [
     (
@@ -129,9 +133,11 @@ impl KafkaCode {
     pub(crate) const OFFSET_OUT_OF_RANGE: Self = Self(1);
     pub(crate) const UNKNOWN_TOPIC: Self = Self(3);
     pub(crate) const LEADER_NOT_AVAILABLE: Self = Self(5);
+    pub(crate) const NOT_COORDINATOR: Self = Self(16);
     pub(crate) const SECURITY_DISABLED: Self = Self(54);
     pub(crate) const GROUP_ID_NOT_FOUND: Self = Self(69);
     pub(crate) const UNSTABLE_OFFSET_COMMIT: Self = Self(88);
+    pub(crate) const THROTTLING_QUOTA_EXCEEDED: Self = Self(89);
 
     fn is_in(self, table: &[(i16, &str)]) -> bool {
         table.iter().any(|(code, _)| *code == self.0)

@@ -23,7 +23,8 @@ pub fn read_any_response(body: &Bytes) -> Vec<flotilla_batch::RecordBatch> {
     let _ = responses::describe_acls(&mut classic());
     let _ = responses::describe_quotas(&mut classic());
     let _ = responses::describe_users(&mut flexible());
-    let Ok(Ok(partitions)) = responses::fetch(&mut classic()) else {
+    let Ok(Ok(responses::Fetched::Partitions(partitions))) = responses::fetch(&mut classic())
+    else {
         return Vec::new();
     };
     let fetched = partitions.values().flatten();

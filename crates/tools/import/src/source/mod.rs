@@ -8,6 +8,7 @@ mod requests;
 mod responses;
 mod sasl;
 mod security;
+mod truststore;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,10 +24,10 @@ pub use self::error::SourceError;
 pub use self::fuzzing::read_any_response;
 use self::requests::Request;
 pub(crate) use self::requests::{Bound, FetchPosition};
-use self::responses::Response;
 pub(crate) use self::responses::{
     Acl, ByPartition, CommittedOffset, FetchedPartition, ListedGroup, Metadata, Quota, Setting,
 };
+use self::responses::{Fetched, Response};
 pub use self::security::PropertiesError;
 pub(crate) use self::security::Security;
 use self::wire::Reader;
@@ -36,7 +37,11 @@ use crate::partition::Partition;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 const TOPICS_PER_REQUEST: usize = 500;
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// For how long a fetch is repeated while a quota refuses it.
+const THROTTLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Kafka's default period for a quota. It does not count a refused fetch, so a longer delay gains nothing.
+const THROTTLE_DELAY_MAX: Duration = Duration::from_secs(11);
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 pub(crate) struct Source {
     security: Security,
@@ -86,10 +91,28 @@ impl Source {
     ) -> Result<Metadata, SourceError> {
         let request = Request::metadata(topics);
         let (address, metadata) = self.call_any(&request, responses::metadata).await?;
+        self.prefer(address, &metadata);
+        Ok(metadata)
+    }
+
+    /// Asks all brokers. One that is cut off from the controller still names the former leaders, whose ends no longer move.
+    pub(crate) async fn newest_metadata(&self, topics: &[String]) -> Result<Metadata, SourceError> {
+        let request = Request::metadata(Some(topics));
+        let mut newest = self.metadata(Some(topics)).await?;
+        for address in newest.brokers.clone().into_values() {
+            let other = self.call(&address, &request, responses::metadata).await?;
+            if other.epoch_sum() > newest.epoch_sum() {
+                self.prefer(address, &other);
+                newest = other;
+            }
+        }
+        Ok(newest)
+    }
+
+    fn prefer(&self, address: String, metadata: &Metadata) {
         let others = metadata.brokers.values().chain(&self.bootstrap);
         let others: BTreeSet<_> = others.filter(|other| **other != address).cloned().collect();
         *self.addresses.lock() = std::iter::once(address).chain(others).collect();
-        Ok(metadata)
     }
 
     /// Reads committed batches from the leader of these partitions. A partition gets half of `bytes_max` at most, but the
@@ -98,14 +121,22 @@ impl Source {
         &self,
         address: &str,
         positions: &[FetchPosition],
-        bytes_max: usize,
+        mut bytes_max: usize,
     ) -> Result<ByPartition<FetchedPartition>, SourceError> {
-        self.call(
-            address,
-            &Request::fetch(positions, bytes_max),
-            responses::fetch,
-        )
-        .await
+        let deadline = Instant::now() + THROTTLE_TIMEOUT;
+        while Instant::now() < deadline {
+            let request = Request::fetch(positions, bytes_max);
+            match self.call(address, &request, responses::fetch).await? {
+                Fetched::Partitions(partitions) => return Ok(partitions),
+                Fetched::Throttled(delay) => sleep(delay.min(THROTTLE_DELAY_MAX)).await,
+            }
+            // A smaller response fits into the quota sooner.
+            bytes_max = (bytes_max / 2).max(2);
+        }
+        Err(SourceError::refused(
+            format_args!("a fetch from {address}"),
+            KafkaCode::THROTTLING_QUOTA_EXCEEDED,
+        ))
     }
 
     /// Has an entry for each of the partitions.
@@ -179,7 +210,8 @@ impl Source {
 
     /// Each group with the address of its coordinator.
     pub(crate) async fn groups(&self) -> Result<Vec<(ListedGroup, String)>, SourceError> {
-        let metadata = self.metadata(Some(&[OFFSETS_TOPIC.to_owned()])).await?;
+        let topics = [OFFSETS_TOPIC.to_owned()];
+        let metadata = self.newest_metadata(&topics).await?;
         // No broker lists the groups of a partition without a leader.
         let coordinators = metadata.topics.get(OFFSETS_TOPIC).into_iter();
         let indexes: Vec<u32> = coordinators
@@ -194,6 +226,13 @@ impl Source {
             for group in self.call(address, &request, responses::list_groups).await? {
                 groups.insert(group.name.clone(), (group, address.clone()));
             }
+        }
+        // A group that has moved meanwhile may be in none of the lists.
+        if self.newest_metadata(&topics).await?.epoch_sum() != metadata.epoch_sum() {
+            return Err(SourceError::refused(
+                "the list of groups",
+                KafkaCode::NOT_COORDINATOR,
+            ));
         }
         Ok(groups.into_values().collect())
     }
@@ -319,6 +358,15 @@ impl Metadata {
             format_args!("partition {partition}"),
             code.unwrap_or(KafkaCode::LEADER_NOT_AVAILABLE),
         ))
+    }
+
+    /// Grows with each change of a leader.
+    fn epoch_sum(&self) -> i64 {
+        let leaders = self
+            .topics
+            .values()
+            .flat_map(|topic| topic.leaders.values());
+        leaders.map(|(_, epoch)| i64::from(*epoch)).sum()
     }
 }
 

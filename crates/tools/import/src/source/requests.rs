@@ -10,6 +10,8 @@ use crate::partition::Partition;
 const ANY: i8 = 1;
 const TOPIC_RESOURCE: i8 = 2;
 const NO_REPLICA: i32 = -1;
+/// With this id, a broker also counts the records above its high watermark.
+const DEBUGGING_REPLICA: i32 = -2;
 const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
 
@@ -32,7 +34,10 @@ pub(crate) enum Bound {
     Start,
     /// The first offset of the oldest open transaction, or else the end.
     Stable,
+    /// The high watermark.
     End,
+    /// The end of the log of the leader, with the records that are not replicated yet.
+    Written,
 }
 
 /// Where to read a partition.
@@ -123,17 +128,18 @@ impl Request {
     }
 
     pub(super) fn list_offsets(partitions: &[Partition], bound: Bound) -> Self {
-        let (isolation, timestamp) = match bound {
-            Bound::Start => (READ_UNCOMMITTED, -2),
-            Bound::Stable => (READ_COMMITTED, -1),
-            Bound::End => (READ_UNCOMMITTED, -1),
+        let (replica, isolation, timestamp) = match bound {
+            Bound::Start => (NO_REPLICA, READ_UNCOMMITTED, -2),
+            Bound::Stable => (NO_REPLICA, READ_COMMITTED, -1),
+            Bound::End => (NO_REPLICA, READ_UNCOMMITTED, -1),
+            Bound::Written => (DEBUGGING_REPLICA, READ_UNCOMMITTED, -1),
         };
         let mut request = Self::new("ListOffsets", 2, 2, Classic);
         let body = &mut request.body;
         let mut sorted = partitions.to_vec();
         sorted.sort();
         let topics = sorted.chunk_by(|one, next| one.topic == next.topic);
-        body.i32(NO_REPLICA)
+        body.i32(replica)
             .i8(isolation)
             .count(topics.clone().count());
         for topic in topics {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -32,6 +33,12 @@ pub(crate) struct TopicMetadata {
     pub(crate) is_internal: bool,
     /// The id and the epoch of the leader of each partition.
     pub(crate) leaders: BTreeMap<u32, (i32, i32)>,
+}
+
+pub(super) enum Fetched {
+    Partitions(ByPartition<FetchedPartition>),
+    /// The user has exceeded a quota, and must wait for so long.
+    Throttled(Duration),
 }
 
 #[derive(Clone, Debug)]
@@ -153,8 +160,8 @@ fn topic_metadata(reader: &mut Reader) -> Read<(String, TopicMetadata)> {
     Ok((name, topic))
 }
 
-pub(super) fn fetch(reader: &mut Reader) -> Response<ByPartition<FetchedPartition>> {
-    let _throttle_ms = reader.i32()?;
+pub(super) fn fetch(reader: &mut Reader) -> Response<Fetched> {
+    let throttle_ms = u64::try_from(reader.i32()?).unwrap_or(0);
     let refusal = code(reader)?.map(Refusal::from);
     let _session = reader.i32()?;
     let partitions = by_partition(reader, |reader| {
@@ -174,7 +181,12 @@ pub(super) fn fetch(reader: &mut Reader) -> Response<ByPartition<FetchedPartitio
             records,
         }))
     })?;
-    Ok(unless(refusal, partitions.into_iter().collect()))
+    let fetched = if partitions.is_empty() && throttle_ms > 0 {
+        Fetched::Throttled(Duration::from_millis(throttle_ms))
+    } else {
+        Fetched::Partitions(partitions.into_iter().collect())
+    };
+    Ok(unless(refusal, fetched))
 }
 
 pub(super) fn list_offsets(reader: &mut Reader) -> Response<ByPartition<u64>> {

@@ -1,26 +1,26 @@
 //! TLS and SASL, from the properties of a client of Kafka. The names of Java and of librdkafka are both accepted.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use flotilla_cdc_config::{Properties, SyntaxError, parse_properties};
 use flotilla_net::{ClientIdentity, DatabaseTls, ServerCheck, TlsError};
 use flotilla_types::ErrorChain;
+use tempfile::NamedTempFile;
 
 use super::sasl::{Login, Mechanism};
+use super::truststore::{self, TruststoreError};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
-const INLINE_PEM: [&str; 6] = [
-    "ssl.truststore.certificates",
+const INLINE_PEM: [&str; 4] = [
     "ssl.keystore.certificate.chain",
     "ssl.keystore.key",
-    "ssl.ca.pem",
     "ssl.certificate.pem",
     "ssl.key.pem",
 ];
-const TRUSTSTORE_ADVICE: &str = "write its certificates to a file with `keytool -list -rfc -keystore STORE > ca.pem`, name that \
-     file here, and set ssl.truststore.type=PEM";
 const KEYSTORE_ADVICE: &str = "convert it with `openssl pkcs12 -nodes -in STORE -out client.pem` (for JKS, after `keytool \
      -importkeystore -deststoretype PKCS12`), name that file here, and set ssl.keystore.type=PEM";
 
@@ -41,11 +41,23 @@ pub enum PropertiesError {
         "SASL needs a user and a password: set sasl.jaas.config, or sasl.username and sasl.password"
     )]
     NoLogin,
-    #[error("{property} must be a file in PEM format: {advice}")]
-    Store {
-        property: &'static str,
-        advice: &'static str,
+    #[error("it has no properties: write each one as NAME=VALUE")]
+    NoProperties,
+    #[error(
+        "{property} has no effect without security.protocol: set that to SSL, SASL_SSL, SASL_PLAINTEXT or PLAINTEXT"
+    )]
+    NoProtocol { property: String },
+    #[error("ssl.keystore.location must be a file in PEM format: {KEYSTORE_ADVICE}")]
+    Keystore,
+    #[error("cannot read the truststore {}", .file.display())]
+    ReadTruststore { file: PathBuf, source: io::Error },
+    #[error("cannot use the truststore {}", .file.display())]
+    Truststore {
+        file: PathBuf,
+        source: TruststoreError,
     },
+    #[error("cannot write the trusted certificates to a temporary file: set TMPDIR")]
+    TemporaryFile(#[source] io::Error),
     #[error(
         "{property} is not supported: save its value in a file, and name that in the property that ends with .location"
     )]
@@ -65,20 +77,29 @@ pub(crate) struct Security {
 
 impl Security {
     pub(crate) fn read(file: &Path) -> Result<Self, PropertiesError> {
-        let mut bytes = Vec::new();
-        File::open(file)?
-            .take(FILE_BYTES_MAX)
-            .read_to_end(&mut bytes)?;
+        let bytes = read_file(file)?;
         let text = flotilla_encoding::read_text(&bytes);
         let text = text.map_err(|error| io::Error::other(error.to_string()))?;
         Self::parse(&text)
     }
 
     fn parse(text: &str) -> Result<Self, PropertiesError> {
-        if !text.contains('=') {
+        let mut lines = text.lines().map(str::trim);
+        if lines.all(|line| line.is_empty() || line.starts_with(['#', '!'])) {
             return Ok(Self::default());
         }
-        let properties = parse_properties(text)?;
+        let properties = match parse_properties(text) {
+            Err(SyntaxError::Yaml) => return Err(PropertiesError::NoProperties),
+            parsed => parsed?,
+        };
+        let needs_protocol = |name: &&String| name.starts_with("sasl.") || name.starts_with("ssl.");
+        if !properties.contains_key("security.protocol")
+            && let Some(property) = properties.keys().find(needs_protocol)
+        {
+            return Err(PropertiesError::NoProtocol {
+                property: property.clone(),
+            });
+        }
         let protocol = get(&properties, &["security.protocol"]).unwrap_or("PLAINTEXT");
         let (has_tls, has_sasl) = match protocol.to_ascii_uppercase().as_str() {
             "PLAINTEXT" => (false, false),
@@ -109,6 +130,24 @@ pub(super) fn with_kafka_names(message: &str) -> String {
         )
         .replace("database.sslpassword", "ssl.key.password")
         .replace("ssl_max_protocol_version", "ssl.enabled.protocols")
+}
+
+fn read_file(file: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(file)?
+        .take(FILE_BYTES_MAX + 1)
+        .read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    Ok(bytes)
+}
+
+/// Templates leave the properties empty that they do not use.
+fn get_path(properties: &Properties, name: &str) -> Option<PathBuf> {
+    get(properties, &[name])
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from)
 }
 
 fn get<'a>(properties: &'a Properties, names: &[&str]) -> Option<&'a str> {
@@ -175,17 +214,17 @@ fn tls(properties: &Properties) -> Result<DatabaseTls, PropertiesError> {
     {
         return Err(PropertiesError::Inline { property });
     }
-    let file = |name: &str| get(properties, &[name]).map(PathBuf::from);
-    let store = |property: &'static str, advice| {
-        let format = get(properties, &[&property.replace(".location", ".type")]);
-        match file(property) {
-            Some(_) if format != Some("PEM") => Err(PropertiesError::Store { property, advice }),
-            file => Ok(file),
-        }
+    let file = |name| get_path(properties, name);
+    let converted = converted_authorities(properties)?;
+    let authorities = match &converted {
+        Some(converted) => Some(converted.path().to_owned()),
+        None => file("ssl.truststore.location").or_else(|| file("ssl.ca.location")),
     };
-    let truststore = store("ssl.truststore.location", TRUSTSTORE_ADVICE)?;
-    let authorities = truststore.or_else(|| file("ssl.ca.location"));
-    let keystore = store("ssl.keystore.location", KEYSTORE_ADVICE)?;
+    let keystore = file("ssl.keystore.location");
+    let keystore_format = get(properties, &["ssl.keystore.type"]).unwrap_or("JKS");
+    if keystore.is_some() && !keystore_format.eq_ignore_ascii_case("PEM") {
+        return Err(PropertiesError::Keystore);
+    }
     let own = match (
         keystore,
         file("ssl.certificate.location"),
@@ -211,6 +250,48 @@ fn tls(properties: &Properties) -> Result<DatabaseTls, PropertiesError> {
     })
 }
 
+/// A PEM file with the trusted certificates, if the properties have them in another form. [`DatabaseTls`] reads only files.
+fn converted_authorities(
+    properties: &Properties,
+) -> Result<Option<NamedTempFile>, PropertiesError> {
+    let inline = get(properties, &["ssl.truststore.certificates", "ssl.ca.pem"]);
+    let pem = match (inline, get_path(properties, "ssl.truststore.location")) {
+        // A value that is continued over several lines has lost its line ends.
+        (Some(pem), _) if !pem.is_empty() => pem
+            .replace("CERTIFICATE-----", "CERTIFICATE-----\n")
+            .replace("-----END", "\n-----END"),
+        (_, None) => return Ok(None),
+        (_, Some(file)) => {
+            let store = match read_file(&file) {
+                Ok(store) => store,
+                Err(source) => return Err(PropertiesError::ReadTruststore { file, source }),
+            };
+            if flotilla_encoding::read_text(&store).is_ok_and(|text| text.contains("-----BEGIN")) {
+                return Ok(None);
+            }
+            let password = get(properties, &["ssl.truststore.password"]).unwrap_or_default();
+            let certificates = truststore::certificates(&store, password)
+                .map_err(|source| PropertiesError::Truststore { file, source })?;
+            to_pem(&certificates)
+        }
+    };
+    let mut file =
+        NamedTempFile::with_prefix("truststore-").map_err(PropertiesError::TemporaryFile)?;
+    file.write_all(pem.as_bytes())
+        .map_err(PropertiesError::TemporaryFile)?;
+    Ok(Some(file))
+}
+
+fn to_pem(certificates: &[Vec<u8>]) -> String {
+    let mut pem = String::new();
+    for certificate in certificates {
+        pem.push_str("-----BEGIN CERTIFICATE-----\n");
+        STANDARD.encode_string(certificate, &mut pem);
+        pem.push_str("\n-----END CERTIFICATE-----\n");
+    }
+    pem
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -234,11 +315,16 @@ mod tests {
     }
 
     #[test]
+    fn mistakes_do_not_turn_tls_off() {
+        assert!(refusal("security.protocol: SSL").contains("NAME=VALUE"));
+        assert!(refusal("security_protocol=SSL\nssl.ca.location=a").contains("security.protocol"));
+        assert!(Security::parse("# security.protocol=SSL\n").is_ok());
+    }
+
+    #[test]
     fn unsupported_properties_are_refused_with_advice() {
         assert!(refusal("security.protocol=SASL_PLAINTEXT").contains("GSSAPI is not supported"));
-        assert!(
-            refusal("security.protocol=SSL\nssl.truststore.location=a.jks").contains("keytool")
-        );
+        assert!(refusal("security.protocol=SSL\nssl.keystore.location=a.jks").contains("keytool"));
         assert!(refusal("security.protocol=SSL\nssl.key.location=a.key").contains("together"));
         assert!(
             refusal("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN").contains("password")
