@@ -105,7 +105,7 @@ const OWNERS: &Rows<'_> = &[
     ("prost-types", &["protocol", "protobuf"]),
     ("protox", &["protocol"]),
     ("protox-parse", &["protobuf"]),
-    ("rcgen", &["dial", "identity", "net"]),
+    ("rcgen", &["cli", "dial", "identity", "net"]),
     ("regex-syntax", &["regex-cost"]),
     ("reqwest", &["identity"]),
     ("rocksdb", &["storage"]),
@@ -132,7 +132,7 @@ const OWNERS: &Rows<'_> = &[
     ("tonic-prost-build", &["protocol"]),
     ("tonic-reflection", &["broker"]),
     ("utoipa", &["api-json", "http"]),
-    ("x509-parser", &["net"]),
+    ("x509-parser", &["cli", "net"]),
 ];
 
 /// Deterministic crates, and the dependencies that they must not have.

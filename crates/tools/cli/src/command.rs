@@ -92,7 +92,7 @@ pub enum ClientCommand {
     /// Only one process at a time can own a job.
     #[command(subcommand, after_help = Exit::HELP)]
     Job(JobCommand),
-    /// Show the cluster status, transfer leaders, and add, drain and replace nodes
+    /// Prepare a cluster, show its status, and add, drain and replace nodes
     #[command(subcommand, after_help = Exit::HELP)]
     Cluster(ClusterCommand),
     /// Look for problems in the whole cluster, and show how to solve each
@@ -163,6 +163,7 @@ impl ClientCommand {
     const fn may_connect(&self) -> bool {
         match self {
             Self::Cert(_)
+            | Self::Cluster(ClusterCommand::Files(_))
             | Self::Context(_)
             | Self::Key(KeyCommand::Generate)
             | Self::Validate(_) => false,

@@ -42,6 +42,7 @@ pub mod notation;
 mod order_warning;
 mod output;
 mod pace;
+mod prepare;
 mod promotion;
 mod prompt;
 mod quotas;

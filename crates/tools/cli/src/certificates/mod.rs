@@ -149,7 +149,7 @@ fn failed(error: DevAuthorityError) -> CommandError {
     CommandError::file(ErrorChain(&error).to_string())
 }
 
-fn parse_domain(text: &str) -> Result<NodeDomain, String> {
+pub(crate) fn parse_domain(text: &str) -> Result<NodeDomain, String> {
     let domain = NodeDomain::new(text);
     domain.ok_or_else(|| "expected lower case letters, digits, dots and hyphens".to_owned())
 }

@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use crate::context::Context;
 use crate::error::CommandError;
 use crate::output::OutputFormat;
+use crate::prepare::{self, PrepareCommand};
 use crate::values::{parse_node, parse_partition};
 use crate::{Exit, Output};
 use handover::{HandoverArgs, hand_over};
@@ -35,6 +36,14 @@ const ROLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
+    #[command(flatten)]
+    Files(PrepareCommand),
+    #[command(flatten)]
+    Online(OnlineCommand),
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum OnlineCommand {
     /// Show nodes, leaders, and partitions that need attention
     Status(StatusArgs),
     /// Check whether a node can be stopped now without a pause of writes
@@ -97,30 +106,34 @@ pub(crate) async fn run(
     context: Context<'_>,
 ) -> Result<Exit, CommandError> {
     let global = context.global;
+    let command = match command {
+        ClusterCommand::Files(command) => return prepare::run(command, global, context.output),
+        ClusterCommand::Online(command) => command,
+    };
     let client = global.connect().await?;
     let output = &mut *context.output;
     let (goal, change) = match command {
-        ClusterCommand::Handover(args) => return hand_over(args, &client.admin(), context).await,
-        ClusterCommand::Status(args) => {
+        OnlineCommand::Handover(args) => return hand_over(args, &client.admin(), context).await,
+        OnlineCommand::Status(args) => {
             return status(args, &client, global.output, output).await;
         }
-        ClusterCommand::CanStop(args) => {
+        OnlineCommand::CanStop(args) => {
             return can_stop::run(args, &client.admin(), global.output, output).await;
         }
-        ClusterCommand::TransferLeader(args) => {
+        OnlineCommand::TransferLeader(args) => {
             return transfer_leader(args, &client, global.output, output).await;
         }
-        ClusterCommand::ConfirmClock => return confirm_clock(&client, global.output, output).await,
-        ClusterCommand::Moves(args) => {
+        OnlineCommand::ConfirmClock => return confirm_clock(&client, global.output, output).await,
+        OnlineCommand::Moves(args) => {
             return replicas::list_moves(args, &client.admin(), global.output, output).await;
         }
-        ClusterCommand::SetReplicationFactor(args) => args.into_goal(),
-        ClusterCommand::Reassign(args) => args.into_goal(),
-        ClusterCommand::AddNode(args) => (
+        OnlineCommand::SetReplicationFactor(args) => args.into_goal(),
+        OnlineCommand::Reassign(args) => args.into_goal(),
+        OnlineCommand::AddNode(args) => (
             ReplicaGoal::Nodes(PlacementGoal::AddNode(args.node)),
             args.change,
         ),
-        ClusterCommand::Drain(args) => {
+        OnlineCommand::Drain(args) => {
             let goal = if args.cancel {
                 PlacementGoal::CancelDrain(args.node)
             } else {
@@ -128,7 +141,7 @@ pub(crate) async fn run(
             };
             (ReplicaGoal::Nodes(goal), args.change)
         }
-        ClusterCommand::Replace(args) => {
+        OnlineCommand::Replace(args) => {
             let ReplaceArgs {
                 node,
                 with,
@@ -138,7 +151,7 @@ pub(crate) async fn run(
             let goal = PlacementGoal::ReplaceNode { node, with, force };
             (ReplicaGoal::Nodes(goal), change)
         }
-        ClusterCommand::Rebalance(args) => {
+        OnlineCommand::Rebalance(args) => {
             (ReplicaGoal::Nodes(PlacementGoal::Rebalance), args.change)
         }
     };

@@ -2,6 +2,7 @@
 
 mod import;
 mod input;
+mod prepare;
 mod registry;
 
 use std::io;
@@ -17,6 +18,7 @@ use crate::hint;
 use crate::wrong_port::WrongPort;
 
 pub(crate) use self::input::InputError;
+pub(crate) use self::prepare::PrepareError;
 pub(crate) use self::registry::RegistryError;
 
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +35,8 @@ pub(crate) enum CommandError {
     },
     #[error(transparent)]
     WrongPort(#[from] WrongPort),
+    #[error(transparent)]
+    Prepare(#[from] PrepareError),
     #[error("cannot read the registry at {url}")]
     Registry {
         url: String,
@@ -163,6 +167,7 @@ impl CommandError {
                 Some(flotilla_client::ErrorReason::NoHealthyInstance) => Exit::Unavailable,
                 _ => Exit::of(source.code()),
             },
+            Self::Prepare(error) => error.exit_and_code().0,
             Self::WrongPort(_) => Exit::Unavailable,
             Self::Registry { source, .. } => source.exit(),
             Self::Import(error) => import::exit(error),
@@ -191,6 +196,7 @@ impl CommandError {
     pub(crate) fn code(&self) -> &'static str {
         match self {
             Self::Cluster { source, .. } => source.code().as_str(),
+            Self::Prepare(error) => error.exit_and_code().1,
             Self::WrongPort(_) => "WRONG_PORT",
             Self::Registry { .. } => "REGISTRY_UNREADABLE",
             Self::Import(_) => "IMPORT_STOPPED",
@@ -224,6 +230,7 @@ impl CommandError {
                 .or_else(|| hint::about_encryption(&self.message()))
                 .or_else(|| hint::about_starting_node(&self.message()))
                 .or_else(|| hint::of(source.code())),
+            Self::Prepare(error) => error.hint(),
             Self::WrongPort(_) => {
                 Some("give --bootstrap the port in listen.client, which is 7400 by default")
             }
@@ -248,6 +255,7 @@ impl CommandError {
     pub(crate) fn is_definite(&self) -> bool {
         match self {
             Self::Cluster { source, .. } => source.is_definite(),
+            Self::Prepare(error) => !matches!(error, PrepareError::Restart(_)),
             Self::WrongPort(_)
             | Self::Registry { .. }
             | Self::UnknownContext { .. }
@@ -271,6 +279,7 @@ impl CommandError {
             Self::Registry { source, .. } => source.is_transient(),
             Self::Import(error) => error.is_transient(),
             Self::WrongPort(_)
+            | Self::Prepare(_)
             | Self::UnknownContext { .. }
             | Self::Usage { .. }
             | Self::File { .. }

@@ -4,6 +4,8 @@
 #   flotilla generate alerts > alerts.yaml
 #   flotilla generate dashboards
 #   docker-compose up --detach
+#
+# If prometheus.yml names ca.crt or metrics.key, add them to the volumes of Prometheus, and let its user (65534) read them.
 version: "3.7"
 
 services:

@@ -3,6 +3,7 @@
 mod dashboards;
 mod grafana;
 mod panel;
+mod scrape_config;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,8 +14,9 @@ use flotilla_client::admin::NodeReport;
 use crate::error::CommandError;
 use crate::{Exit, GlobalOptions, Io};
 
-const ALERTS: &str = include_str!("../../../../../cluster/monitoring/alerts.yaml");
-const PROMETHEUS: &str = include_str!("../../../../../cluster/monitoring/prometheus.yml");
+pub(crate) use scrape_config::ScrapeConfig;
+
+pub(crate) const ALERTS: &str = include_str!("../../../../../cluster/monitoring/alerts.yaml");
 const SYSTEMD: &str = include_str!("../../../../../cluster/package/debian/flotilla.service");
 const COMPOSE: &str = include_str!("compose.yml");
 const HTTP_PORT: &str = "7402";
@@ -26,6 +28,8 @@ pub enum GenerateCommand {
     /// Write the dashboards for Grafana, and the files with which it loads them
     Dashboards(DashboardsArgs),
     /// Print a configuration for Prometheus that scrapes the nodes of this cluster
+    ///
+    /// With TLS, put the authority beside it as ca.crt. With http.metrics_key_file, put a copy of that file there as metrics.key.
     Prometheus,
     /// Print a file for Docker Compose that runs Prometheus and Grafana with the other generated files
     Compose,
@@ -108,25 +112,17 @@ async fn prometheus(global: &GlobalOptions) -> Result<String, CommandError> {
             listens.rsplit_once(':').map_or(HTTP_PORT, |(_, port)| port)
         )
     });
-    let (targets, name) = (
-        serde_json::json!(targets.collect::<Vec<_>>()),
-        serde_json::json!(setting(reports.first(), "cluster.name").unwrap_or_default()),
-    );
-    let has_tls = reports
-        .iter()
-        .any(|report| report.certificate_expires_at.is_some());
-    let tls = if has_tls {
-        "    scheme: https\n    tls_config: {ca_file: ca.crt}  # the authority of the nodes\n"
-    } else {
-        ""
+    let config = ScrapeConfig {
+        targets: targets.collect(),
+        cluster: setting(reports.first(), "cluster.name").unwrap_or_default(),
+        has_tls: reports
+            .iter()
+            .any(|report| report.certificate_expires_at.is_some()),
+        has_metrics_key: reports.iter().any(|report| {
+            setting(Some(report), "http.metrics_key_file").is_some_and(|file| file != "off")
+        }),
     };
-    let head = PROMETHEUS
-        .split("    static_configs:")
-        .next()
-        .unwrap_or_default();
-    Ok(format!(
-        "{head}{tls}    static_configs:\n      - targets: {targets}\n        labels: {{cluster: {name}}}\n"
-    ))
+    Ok(config.to_yaml())
 }
 
 fn systemd(config: &Path) -> Result<String, CommandError> {

@@ -1,0 +1,46 @@
+//! `cluster prepare --renew`: new certificates for all nodes.
+
+use std::fs;
+use std::path::PathBuf;
+
+use super::arguments::PrepareArgs;
+use super::authority::Authority;
+use super::files::{self, NewDirectory};
+use super::node::Node;
+use crate::error::{CommandError, PrepareError};
+use crate::source::read_file;
+
+/// Returns the directory with the previous files. No file is replaced before all new ones are checked, and all old ones saved.
+pub(super) fn renew(
+    args: &PrepareArgs,
+    nodes: &[Node],
+    authority: &Authority,
+) -> Result<PathBuf, CommandError> {
+    let trusted = args.directory().join(files::TRUSTED);
+    let staging = args.directory().join("renewing");
+    if staging.exists() {
+        return Err(PrepareError::Renewing { path: staging }.into());
+    }
+    let _staging = NewDirectory::create(&staging)?;
+    for node in nodes {
+        let aliases = [node.aliases()?, args.aliases.clone()].concat();
+        let mut staged = node.clone();
+        staged.directory = Node::directory_in(&staging, node.id);
+        staged.write_tls_files(authority, &aliases, &trusted)?;
+    }
+    let previous = files::unused_path(&args.directory().join("previous"), "");
+    for node in nodes {
+        for name in files::TLS_FILES {
+            let text = read_file(&node.directory.join(name))?;
+            files::create(&Node::directory_in(&previous, node.id).join(name), &text)?;
+        }
+    }
+    for node in nodes {
+        for name in files::TLS_FILES {
+            let file = node.directory.join(name);
+            fs::rename(Node::directory_in(&staging, node.id).join(name), &file)
+                .map_err(CommandError::cannot_write(&file))?;
+        }
+    }
+    Ok(previous)
+}
