@@ -18,6 +18,7 @@ from .guardian import Guardian
 from .network import Loopback, Zones
 from .node import Node
 from .options import TEAM, Options
+from .prepared import PreparedFiles, can_prepare
 from .waiting import TIMEOUT_SECONDS, wait_until
 
 TEAM_RESOURCES = ("topic", "group", "job", "service", "connector", "transaction", "secret", "subject")
@@ -51,7 +52,8 @@ class Deployment:
             self._credentials: Path = beside._credentials if beside else self.directory
             self._port_offset: int = next(beside._port_offsets) if beside else 0
             self._port_offsets: Iterator[int] = itertools.cycle(PORT_OFFSETS)
-            self.certificates = Certificates(self._credentials / "certificates", options.certificate_days)
+            self.prepared: PreparedFiles | None = beside.prepared if beside else self._plan_prepared_files()
+            self.certificates = self.prepared or Certificates(self._credentials / "certificates", options.certificate_days)
             self.admin = self.caller(BOOTSTRAP)
             self.team = self.caller(TEAM)
             if not beside:
@@ -164,11 +166,22 @@ class Deployment:
             error.add_note(log_tail())
             raise
 
+    def _plan_prepared_files(self) -> PreparedFiles | None:
+        """`cluster prepare` is for secure clusters with a host for each node."""
+        options = self.options
+        if not (options.zones and options.tls and options.auth and can_prepare(self.binary, self.clients)):
+            return None
+        hosts = [self.network.host(number) for number in range(1, options.nodes + 1)]
+        return PreparedFiles(self._credentials / "certificates", options.certificate_days, self.binary, self.clients, hosts)
+
     def _prepare_hosts_and_keys(self) -> None:
         if self.options.zones:
             self.set_round_trip(self.options.round_trip_ms)
         self._save_key("secrets", SECRETS_KEY)
-        if self.options.auth:
+        if self.prepared:
+            self.prepared.prepare(self._key_file("secrets"))
+            self._save_key(BOOTSTRAP, self.prepared.admin_key_file.read_text())
+        elif self.options.auth:
             self._save_key(BOOTSTRAP, self.clients.run([self.binary, "key", "generate"]))
 
     def _create_initial_nodes(self) -> None:
@@ -182,24 +195,36 @@ class Deployment:
     def _create_node(self) -> Node:
         number = len(self.nodes) + 1
         node = Node(number, self.binary, self.directory, self.network.host(number), self.network.node_ports(self._port_offset), self.options)
-        node.settings["secrets.key_file"] = self._key_file("secrets")
-        if self.options.zones:
-            node.settings["node.zone"] = f"zone-{number}"
+        if self.prepared and not self._port_offset:
+            node.settings = self.prepared.settings(number) | node.settings
+            # Tests read /metrics in the same way in all deployments.
+            del node.settings["http.metrics_key_file"]
+        else:
+            node.settings |= self._own_settings(number)
         if self.options.memory_bytes:
             node.settings["node.memory_bytes_max"] = self.options.memory_bytes
-        if self.options.auth:
-            node.settings["auth.enabled"] = "on"
-            node.settings["auth.bootstrap_key_file"] = self._key_file(BOOTSTRAP)
-        if self.options.tls:
-            node.settings["tls.ca_file"] = self.certificates.ca_file
-            node.settings["tls.certificate_file"] = self.certificates.certificate_file(number)
-            node.settings["tls.key_file"] = self.certificates.key_file(number)
         node.settings |= self.options.settings
         self.nodes.append(node)
         return node
 
-    def _create_certificates(self) -> None:
+    def _own_settings(self, number: int) -> dict[str, object]:
+        """For a node that `cluster prepare` has written no settings for."""
+        settings: dict[str, object] = {"secrets.key_file": self._key_file("secrets")}
+        if self.options.zones:
+            settings["node.zone"] = f"zone-{number}"
+        if self.options.auth:
+            settings["auth.enabled"] = "on"
+            settings["auth.bootstrap_key_file"] = self._key_file(BOOTSTRAP)
         if self.options.tls:
+            settings["tls.ca_file"] = self.certificates.ca_file
+            settings["tls.certificate_file"] = self.certificates.certificate_file(number)
+            settings["tls.key_file"] = self.certificates.key_file(number)
+            if self.prepared:
+                settings["tls.node_domain"] = self.prepared.settings(number)["tls.node_domain"]
+        return settings
+
+    def _create_certificates(self) -> None:
+        if self.options.tls and not self.prepared:
             # A load balancer runs on the host of the clients.
             addresses = [self.clients.address, *(node.host.address for node in self.nodes)]
             self.certificates.create(self.binary, self.clients, len(self.nodes), addresses)

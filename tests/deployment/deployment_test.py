@@ -95,6 +95,15 @@ class DeploymentTest(unittest.TestCase):
             with deployment.clients.entered():
                 self.assertIn("zone:", devices.read_text())
 
+    def test_reference_is_prepared_and_shares_its_files_with_a_cluster_beside_it(self) -> None:
+        options = dataclasses.replace(REFERENCE, nodes=1)
+        with running(BINARY, options) as first, Deployment(BINARY, options, beside=first) as second:
+            self.assertIsNotNone(first.prepared)
+            second.start()
+            first.team.run("topic", "create", "shop.orders")
+            self.assertNotIn("shop.orders", second.admin.run("topic", "list"))
+            self.assertEqual(first.admin.request("GET", "/metrics").status, 200)
+
     def test_program_beyond_its_memory_limit_is_killed(self) -> None:
         with Deployment(BINARY, Options()) as deployment:
             command = [sys.executable, "-c", f"b'x' * {128 * MIB}"]
