@@ -405,9 +405,15 @@ test-kafka-reference: ## The same with librdkafka and Java's client only
 	@$(MAKE) test-kafka CLIENTS=java,python
 
 .PHONY: test-deployment
-test-deployment: dev ## Test the harness of the reference deployment (needs root)
-	@.ci/deps iproute2
-	@FLOTILLA_BIN=$(BINARY) python3 -B -m unittest --quiet tests.deployment.deployment_test
+test-deployment: dev ## Test the harness of the reference deployment, and the commands that prepare it (needs root)
+	@.ci/deps iproute2 openssl
+	@FLOTILLA_BIN=$(BINARY) python3 -B -m unittest --quiet tests.deployment.deployment_test tests.production.files_test
+
+.PHONY: test-production
+test-production: dev chaos-librdkafka ## Run docs/production.md with the package, and replace all certificates under load (needs root)
+	@.ci/deps curl dpkg-dev iproute2 kcat
+	@.ci/servers prometheus
+	@FLOTILLA_BIN=$(BINARY) $(CACHE)/chaos-kafka/bin/python -B -m unittest --quiet tests.production.page_test tests.production.renewal_test
 
 .PHONY: test-round-trips
 test-round-trips: dev chaos-librdkafka ## Count the round trips of requests on the reference deployment, in two minutes (needs root)

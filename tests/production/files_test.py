@@ -1,0 +1,171 @@
+"""The files that the commands write, and what they refuse. No node is started. Needs openssl."""
+
+import contextlib
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import tempfile
+import tomllib
+import unittest
+from pathlib import Path
+
+BINARY = Path(os.environ["FLOTILLA_BIN"]).resolve()
+PACKAGE_SETTINGS = Path(__file__).resolve().parents[2] / "cluster/package/debian/flotilla.toml"
+SHOP = "prepare shop 127.0.0.1 127.0.0.2 127.0.0.3"
+INSTALL = f"install --to etc --unix-group {os.getgid()}"
+OTHER_AUTHORITY = "--authority-file other/ca.pem --authority-key-file other/authority/ca-key.pem"
+INVALID = 2
+CONFLICT = 5
+
+
+def openssl(arguments: str) -> str:
+    return subprocess.run(["openssl", *shlex.split(arguments)], capture_output=True, text=True, check=True).stdout
+
+
+def contents(directory: str = ".") -> dict[str, bytes]:
+    return {str(path): path.read_bytes() if path.is_file() else b"" for path in Path(directory).rglob("*")}
+
+
+def changed_since(before: dict[str, bytes]) -> set[str]:
+    now = contents()
+    return {name for name, content in before.items() if now.get(name) != content}
+
+
+class FilesTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
+
+    def cluster(self, arguments: str, status: int = 0, umask: int = 0) -> subprocess.CompletedProcess[str]:
+        ended = subprocess.run([BINARY, "cluster", *shlex.split(arguments)], capture_output=True, text=True, check=False, umask=umask)
+        self.assertEqual(ended.returncode, status, ended.stderr)
+        return ended
+
+    def assert_refused(self, arguments: str, status: int, named: str) -> None:
+        before = contents()
+        self.assertIn(named, self.cluster(arguments, status).stderr)
+        self.assertEqual(contents(), before)
+
+    def verify(self, node: str, trusted: str, options: str = "") -> None:
+        for purpose in ("sslserver", "sslclient"):
+            openssl(f"verify -x509_strict -purpose {purpose} {options} -CAfile {trusted} -untrusted {node}/node.pem {node}/node.pem")
+
+    def test_keys_are_private_with_any_umask(self) -> None:
+        self.cluster(SHOP)
+        self.cluster("prepare shop --renew")
+        for path in Path().rglob("*"):
+            if path.is_dir() or path.suffix == ".key" or "PRIVATE KEY" in path.read_text():
+                self.assertEqual(path.stat().st_mode & 0o077, 0, path)
+        self.cluster(f"{INSTALL} shop/node-1", umask=0o077)
+        for path in Path("etc").iterdir():
+            self.assertEqual(path.stat().st_mode & 0o777, 0o640 if "key" in path.name else 0o644, path)
+
+    def test_certificates_name_hosts_of_each_kind(self) -> None:
+        nodes = json.loads(self.cluster("prepare shop A.example=a,192.0.2.1=b [2001:db8::1]=c -o json").stdout)["nodes"]
+        self.assertEqual([(node["host"], node["zone"]) for node in nodes], [("a.example", "a"), ("192.0.2.1", "b"), ("2001:db8::1", "c")])
+        self.cluster("prepare shop --renew")
+        for node, option in zip(nodes, ["-verify_hostname", "-verify_ip", "-verify_ip"], strict=True):
+            self.verify(node["directory"], "shop/ca.pem", f"{option} {node['host']}")
+
+    def test_bad_arguments_are_named_and_leave_nothing(self) -> None:
+        Path("bad.key").write_text("short")
+        for arguments, named in {
+            "192.0.2.1 192.0.2.2": "name of the cluster",
+            "shop a:7400": "a:7400",
+            "shop 192.0.2.256": "192.0.2.256",
+            "shop 0.0.0.0": "0.0.0.0",
+            "shop a_b": "a_b",
+            "shop a b A": "host a would have two nodes",
+            "shop a localhost": "host localhost",
+            "shop a=west b": "host b has no zone",
+            "shop a=west 'b=far east'": "far east",
+            "shop a --set log.formt=json": "log.formt",
+            "shop a --set auth.enabled=off": "auth.enabled",
+            "shop a --secrets-key-file bad.key": "secrets.key",
+            "shop a --authority-file bad.key --authority-key-file bad.key": "bad.key",
+        }.items():
+            with self.subTest(arguments):
+                self.assert_refused(f"prepare {arguments}", INVALID, named)
+
+    def test_prepared_cluster_is_not_overwritten(self) -> None:
+        self.cluster(SHOP)
+        self.assert_refused(SHOP, CONFLICT, "shop already exists")
+        self.assert_refused("prepare shop --add 127.0.0.4 127.0.0.2", INVALID, "127.0.0.2")
+        self.assert_refused("prepare bank --dir shop --renew", INVALID, "cluster bank")
+        Path("shop/node-3/node.pem").write_text("damaged")
+        self.assert_refused("prepare shop --renew", INVALID, "shop/node-3/node.pem")
+
+    def test_admin_settings_survive_an_unusual_directory(self) -> None:
+        self.cluster(f'''{SHOP} --dir "it's a $dir"''')
+        key = subprocess.check_output(["sh", "-c", '. ./*/admin.env; cd /; cat "$FLOTILLA_TOKEN_FILE"'])
+        self.assertEqual(key, Path("it's a $dir/node-2/bootstrap.key").read_bytes())
+
+    def test_added_node_joins_with_the_same_settings_and_keys(self) -> None:
+        self.cluster(f"{SHOP} --alias shop.example --set log.format=json")
+        before = contents()
+        self.cluster("prepare shop --add 127.0.0.4")
+        self.assertEqual(changed_since(before), set())
+        settings = tomllib.loads(Path("shop/node-4/flotilla.toml").read_text())
+        self.assertEqual(settings["cluster"], {"name": "shop", "join": "127.0.0.1:7401,127.0.0.2:7401,127.0.0.3:7401"})
+        self.assertEqual((settings["listen"]["host"], settings["log"]["format"]), ("127.0.0.4", "json"))
+        self.assertEqual(Path("shop/node-4/secrets.key").read_bytes(), before["shop/node-1/secrets.key"])
+        self.verify("shop/node-4", "shop/ca.pem", "-verify_hostname shop.example -verify_ip 127.0.0.4")
+
+    def test_renewal_changes_only_certificates_and_keeps_the_previous_ones(self) -> None:
+        self.cluster("prepare shop 127.0.0.1 --alias shop.example")
+        self.cluster(f"{INSTALL} shop/node-1")
+        with Path("etc/flotilla.toml").open("a") as settings:
+            settings.write('[log]\nformat = "json"\n')
+        before = contents()
+        self.cluster("prepare shop --renew")
+        self.assertIn("flotilla.toml differs", self.cluster(f"{INSTALL} shop/node-1").stderr)
+        self.assertEqual(changed_since(before), {"shop/node-1/node.pem", "shop/node-1/node-key.pem", "etc/node.pem", "etc/node-key.pem"})
+        for previous in ("shop/previous/1/node-1", "etc/previous/1"):
+            self.assertEqual(Path(previous, "node-key.pem").read_bytes(), before["etc/node-key.pem"])
+        self.verify("etc", "shop/ca.pem", "-verify_hostname shop.example")
+        self.assertIn("nothing changed", self.cluster(f"{INSTALL} shop/node-1").stdout)
+
+    def test_existing_intermediate_authority_signs_and_its_key_is_not_copied(self) -> None:
+        request = "req -x509 -nodes -days 30 -addext keyUsage=critical,keyCertSign"
+        openssl(f"{request} -newkey rsa:2048 -subj /CN=Root -keyout root.key -out root.pem")
+        for name, kind in {"rsa": "rsa:2048", "ec": "ec -pkeyopt ec_paramgen_curve:P-384", "ed": "ed25519"}.items():
+            openssl(f"{request} -newkey {kind} -subj /C=DE/DC=example/DC=corp/CN=Issuing -CA root.pem -CAkey root.key -keyout ca.key -out ca.pem")
+            Path("chain.pem").write_text(Path("root.pem").read_text() + Path("ca.pem").read_text())
+            authority = "--authority-file chain.pem --authority-key-file ca.key"
+            self.assertIn("expires sooner", self.cluster(f"prepare {name} a.example {authority}").stderr)
+            self.assert_refused(f"prepare {name} --renew", INVALID, "--authority-key-file")
+            self.cluster(f"prepare {name} --add b.example {authority}")
+            self.verify(f"{name}/node-2", "root.pem")
+            self.assertFalse(Path(name, "authority").exists())
+        self.assert_refused("prepare shop a --authority-file root.pem --authority-key-file ca.key", INVALID, "key in ca.key")
+        self.assert_refused("prepare shop a --authority-file ec/node-1/node.pem --authority-key-file ec/node-1/node-key.pem", INVALID, "no authority")
+
+    def test_new_authority_must_be_trusted_before_it_signs(self) -> None:
+        self.cluster(SHOP)
+        self.cluster(f"{INSTALL} shop/node-1")
+        self.cluster("prepare other a")
+        self.assert_refused(f"prepare shop --renew {OTHER_AUTHORITY}", INVALID, "shop/ca.pem")
+        shutil.copy("other/ca.pem", "shop/ca.pem")
+        self.cluster(f"prepare shop --renew {OTHER_AUTHORITY}")
+        self.assert_refused(f"{INSTALL} shop/node-1", INVALID, "etc/ca.pem")
+
+    def test_install_replaces_only_the_unchanged_settings_of_the_package(self) -> None:
+        self.cluster(SHOP)
+        Path("etc").mkdir()
+        Path("etc/flotilla.toml").write_text(PACKAGE_SETTINGS.read_text().replace("#id = 1", "id = 1"))
+        self.assert_refused(f"{INSTALL} shop/node-1", CONFLICT, "etc/flotilla.toml")
+        shutil.copy(PACKAGE_SETTINGS, "etc")
+        Path("etc/secrets.key").write_text("another key")
+        self.assert_refused(f"{INSTALL} shop/node-1", CONFLICT, "etc/secrets.key")
+        Path("etc/secrets.key").unlink()
+        self.cluster(f"{INSTALL} shop/node-1")
+        self.assert_refused(f"{INSTALL} shop/node-2", CONFLICT, "node 2")
+
+    def test_install_names_a_wrong_machine_group_or_key(self) -> None:
+        self.cluster("prepare far 192.0.2.77")
+        self.assert_refused(f"{INSTALL} far/node-1", INVALID, "192.0.2.77")
+        self.cluster(SHOP)
+        self.assert_refused("install shop/node-1 --to etc --unix-group no-such-group", INVALID, "no-such-group")
+        shutil.copy("shop/node-2/node-key.pem", "shop/node-1")
+        self.assert_refused(f"{INSTALL} shop/node-1", INVALID, "shop/node-1/node-key.pem")
