@@ -17,6 +17,9 @@ use crate::error::CommandError;
 use crate::output::{OutputFormat, one_line};
 use crate::{Exit, GlobalOptions, registry_import};
 
+/// A call of an import creates all partitions, or shares the network with 24 MiB of others. Each node gets only a part of its time.
+const TIMEOUT_FACTOR: u32 = 6;
+
 pub(crate) async fn run(
     command: ImportCommand,
     context: Context<'_>,
@@ -166,8 +169,13 @@ async fn verify(args: VerifyArgs, context: Context<'_>) -> Result<Exit, CommandE
 }
 
 async fn target(global: &GlobalOptions) -> Result<Target, CommandError> {
+    // A wrong address fails after the usual time.
+    drop(global.connect_patiently().await?);
+    let global = GlobalOptions {
+        timeout: global.timeout.saturating_mul(TIMEOUT_FACTOR),
+        ..global.clone()
+    };
     let client = global.connect_patiently().await?;
-    let global = global.clone();
     Ok(Target::new(client, move || global.now()))
 }
 

@@ -133,6 +133,10 @@ impl Lane<'_> {
                 });
             }
             errors.extend(join_all(proofs).await.into_iter().filter_map(Result::err));
+            // The copy ends, and with a full disk each further proof would wait for its timeout.
+            if !errors.iter().all(ImportError::is_transient) {
+                break;
+            }
         }
         Ok(())
     }
