@@ -356,7 +356,7 @@ bench-outage: dev $(NODE_TARGET) ## Measure push with 1 % poison messages, and w
 
 .PHONY: test-manual
 test-manual: dev ## Run the commands of the README and of docs/ with real nodes (PAGES="README getting-started"; needs root or user namespaces)
-	@.ci/deps curl iproute2 kcat netcat-openbsd openssl postgresql python3
+	@.ci/deps curl iproute2 jq kcat netcat-openbsd openssl postgresql python3
 	@python3 -Bu tests/manual/run.py $(BINARY) $(PAGES)
 
 .PHONY: test-first-steps

@@ -9,6 +9,18 @@ start_cluster() { # OPTION...
     start "flotilla dev --nodes 3 --data-dir /tmp/flotilla $*" 'printed ready:'
 }
 
+# The same after docs/build-an-application.md, so that a guide fails if it takes a name of that tutorial.
+start_tutorial_cluster() {
+    start_cluster
+    eval "$(code_block sh docs/build-an-application.md)"
+}
+
+# The endpoint of docs/push.md. It prints to /tmp/received.
+start_receiver() {
+    code_block python docs/push.md >/tmp/receiver.py
+    start 'python3 /tmp/receiver.py >/tmp/received' 'nc -z 127.0.0.1 9910'
+}
+
 start_cluster_with_authentication() {
     flotilla key generate >/tmp/bootstrap.key
     start_cluster --set auth.enabled=on --set auth.bootstrap_key_file=/tmp/bootstrap.key "$@"
@@ -37,7 +49,7 @@ start_founders() { # ID...
     wait_until 'flotilla cluster status --check --bootstrap 10.0.0.1'
 }
 
-# The topic of docs/getting-started.md, with fewer records.
+# A topic with records in all its partitions.
 create_orders() {
     flotilla topic create orders --partitions 6
     seq 1200 | sed 's/.*/&:&/' | flotilla produce orders --key-separator :
@@ -71,7 +83,7 @@ wait_for_streaming() { # CONNECTOR
     wait_until "flotilla connector status $1 | grep -w streaming"
 }
 
-# Prints the first code block of the page in this language.
-code_block() { # LANGUAGE
-    awk -v opening="\`\`\`$1" 'inside && /^```/ { exit } inside { print } $0 == opening { inside = 1 }' /tmp/page.md
+# Prints the first code block in this language, by default that of the page under test.
+code_block() { # LANGUAGE [PAGE]
+    awk -v opening="\`\`\`$1" 'inside && /^```/ { exit } inside { print } $0 == opening { inside = 1 }' "${2:-/tmp/page.md}"
 }

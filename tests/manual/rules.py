@@ -15,6 +15,8 @@ class Rule:
     until: str | None = None
     status: int = 0
     prints: str | None = None
+    repeat: bool = False
+    output_of: str | None = None
     varies: list[str] = field(default_factory=list)
 
 

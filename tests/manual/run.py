@@ -73,6 +73,7 @@ def prepare_directory(page: Path, script: Script) -> Path:
     """Creates the directory that the commands see as /tmp."""
     directory = Path(tempfile.mkdtemp(prefix=f"flotilla-manual-{page.stem}-"))
     shutil.copytree(ROOT / "cluster", directory / "clone/cluster")
+    shutil.copytree(ROOT / "docs", directory / "clone/docs")
     shutil.copy(page, directory / "page.md")
     for library in ("steps.sh", "fixtures.sh"):
         shutil.copy(HERE / library, directory)

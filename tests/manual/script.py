@@ -32,8 +32,9 @@ class Script:
             if reason := next(filter(None, [rule.skip, *block_reasons, *program_reasons]), None):
                 self._skip(command, reason)
             else:
-                self._run(command, rule)
-                self._compare(block.output if command is block.commands[-1] else None, rule)
+                text = self._replace_placeholders(command)
+                self._run(text, rule)
+                self._compare(text, block.output if command is block.commands[-1] else None, rule)
             self._lines.append(rule.after)
 
     def _skip(self, command: Command, reason: str) -> None:
@@ -45,11 +46,14 @@ class Script:
                 self._call("run", "0", shlex.join([*call, "--help"]) + " >/dev/null")
                 self.tally["parsed"] += 1
 
-    def _run(self, command: Command, rule: Rule) -> None:
+    def _replace_placeholders(self, command: Command) -> str:
         text = command.text
         for placeholder, value in self._rules.replace.items():
             text = text.replace(placeholder, value)
         self.tally["as typed" if text == command.text else "with replacements"] += 1
+        return text
+
+    def _run(self, text: str, rule: Rule) -> None:
         if rule.until:
             self._call("start", text, rule.until)
         elif text.startswith("flotilla dev ") and not text.endswith("&"):
@@ -57,9 +61,13 @@ class Script:
         else:
             self._call("run", str(rule.status), text)
 
-    def _compare(self, shown: str | None, rule: Rule) -> None:
+    def _compare(self, text: str, shown: str | None, rule: Rule) -> None:
         if shown:
-            self._call("expect_output", f"^{_pattern(shown, rule.varies)}$")
+            pattern = f"^{_pattern(shown, rule.varies)}$"
+            if rule.repeat or rule.output_of:
+                self._call("await_output", rule.output_of or text, pattern)
+            else:
+                self._call("expect_output", pattern)
         if rule.prints:
             self._call("expect_output", _pattern(rule.prints, []))
         self.tally["outputs"] += bool(shown or rule.prints)
@@ -79,4 +87,6 @@ def _reject_unused(rules: PageRules, commands: list[str]) -> None:
 def _pattern(shown: str, varies: list[str]) -> str:
     """A regular expression for the output without its white space. An ellipsis stands for any text."""
     stable_parts = re.split("|".join([r"\.\.\.", "…", *varies]), shown)
-    return ".*".join(re.escape("".join(part.split())) for part in stable_parts)
+    pattern = ".*".join(re.escape("".join(part.split())) for part in stable_parts)
+    # A table of varying numbers would exceed grep's limit of backtracking with adjacent or greedy wildcards.
+    return re.sub(r"(\.\*)+", ".*?", pattern)

@@ -60,8 +60,17 @@ printed() { # TEXT
     grep -qF -- "$1" "$output"
 }
 
+output_matches() { # PATTERN
+    tr -d '[:space:]' <"$output" | grep -P -- "$1" >/dev/null
+}
+
 expect_output() { # PATTERN
-    tr -d '[:space:]' <"$output" | grep -P -- "$1" >/dev/null || fail "the output does not match $1"
+    output_matches "$1" || fail "the output does not match $1"
+}
+
+# Repeats a command until its output matches.
+await_output() { # COMMAND PATTERN
+    wait_until "eval ${1@Q} >$output; output_matches ${2@Q}"
 }
 
 show_output() {
