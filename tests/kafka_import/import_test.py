@@ -7,6 +7,7 @@ import random
 import re
 import shlex
 import shutil
+import signal
 import struct
 import subprocess
 import sys
@@ -61,8 +62,8 @@ def results(futures):
     return [future.result(TIMEOUT_SECONDS) for future in futures.values()]
 
 
-def acl(user, operation, kind, name, permission="ALLOW", pattern="LITERAL", host="*"):
-    return AclBinding(ResourceType[kind], name, ResourcePatternType[pattern], f"User:{user}", host, AclOperation[operation],
+def acl(user, operation, kind, name, permission="ALLOW", pattern="LITERAL", host="*", principal_type="User"):
+    return AclBinding(ResourceType[kind], name, ResourcePatternType[pattern], f"{principal_type}:{user}", host, AclOperation[operation],
                       AclPermissionType[permission])
 
 
@@ -170,8 +171,8 @@ class ImportTest(unittest.TestCase):
     def copy(self, topic, more="", code=0, expected=""):
         return self.step(f"copy --from {SASL_SSL} --command-config client.properties --topic '{topic}' {more}", code, expected)
 
-    def start(self, line):
-        process = subprocess.Popen([BINARY, *shlex.split(line)], cwd=self.directory, env=self.environment, stderr=subprocess.DEVNULL)
+    def start(self, line, stderr=subprocess.DEVNULL):
+        process = subprocess.Popen([BINARY, *shlex.split(line)], cwd=self.directory, env=self.environment, stderr=stderr, text=True)
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         return process
@@ -430,10 +431,19 @@ class ImportTest(unittest.TestCase):
         until("the marker is written", lambda: read(self.kafka, "twice")[1] == 2)
         commit(self.kafka, "twice-group", TopicPartition("twice", 0, 2))
         self.copy("twice")
-        # The node refuses so many rules, when the partitions already have their ends.
+        # The limit of rules is reached after the check, so the finish fails when the partitions already have their ends.
         self.addCleanup(self.replace_node)
-        self.add_acls(*(acl("many", "READ", "GROUP", f"group-{number}", "DENY") for number in range(3400)))
-        self.step("finish", 2, "cannot add the access rules")
+        self.add_acls(acl("*", "READ", "GROUP", "twice-group"))
+        with self.start("import kafka finish --quiet-for 3s", subprocess.PIPE) as finishing:
+            next(line for line in finishing.stderr if "ACLs are copied" in line)
+            finishing.send_signal(signal.SIGSTOP)
+            try:
+                results(self.flotilla.admin.delete_acls([EVERY_ACL]))
+                results(self.flotilla.admin.create_acls([acl("many", "READ", "GROUP", f"group-{number}") for number in range(10_000)]))
+            finally:
+                finishing.send_signal(signal.SIGCONT)
+            self.assertIn("cannot add the access rules", finishing.stderr.read())
+        self.step("finish", 1, "would have 10001 access rules")
         self.assert_hidden("twice")
         write(self.kafka, "twice", ["after the first attempt"])
         self.step("finish --without-acls")
@@ -529,26 +539,35 @@ class ImportTest(unittest.TestCase):
                 (self.directory / "other.properties").write_text(f"{login}ssl.truststore.{properties}\n")
                 self.step(f"check --from {SASL_SSL} --command-config other.properties --topic trusted", code, expected)
 
+    def test_check_asks_for_the_setting_that_acls_need(self):
+        self.create("guarded")
+        self.add_acls(acl("*", "READ", "TOPIC", "guarded"))
+        self.addCleanup(self.replace_node)
+        self.flotilla.kill()
+        self.flotilla.start("--set=auth.kafka_acls=off")
+        self.flotilla.wait()
+        self.step(f"check --from {PLAINTEXT} --topic guarded", 6, "set auth.kafka_acls=on")
+
     def test_acl_with_another_meaning_needs_consent_and_opens_nothing(self):
         self.create("ledger")
         self.command("key create audit")
         self.command("key delete mover --yes")
         self.addCleanup(self.command, "key create mover")
-        self.add_acls(acl("audit", "WRITE", "TOPIC", "ledger"), acl("audit", "READ", "TOPIC", "ledger"),
-                      acl("audit", "WRITE", "TOPIC", "ledger", "DENY", host="192.0.2.1"), acl("absent", "READ", "TOPIC", "ledger"))
+        self.add_acls(acl("audit", "WRITE", "TOPIC", "ledger"), acl("audit", "READ", "GROUP", "ledger", host="192.0.2.1"),
+                      acl("guests", "WRITE", "TOPIC", "ledger", "DENY", principal_type="Group"), acl("absent", "READ", "GROUP", "ledger"))
         quota = "producer_byte_rate=1000000,request_percentage=50"
         tool = [*servers.java(), "org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", PLAINTEXT, "--alter", "--user", "audit"]
         servers.run(self.directory, *tool, "--add-config", quota)
         self.addCleanup(servers.run, self.directory, *tool, "--delete-config", "producer_byte_rate,request_percentage")
         listed = self.step(f"check --from {PLAINTEXT} --topic ledger", 6)
-        for finding in ["apply to all hosts", "would allow more", "user absent does not exist", "user mover does not", "request_percentage"]:
+        for finding in ["of the type User", "could allow more", "user absent does not exist", "user mover does not", "request_percentage"]:
             self.assertIn(finding, listed)
         self.copy("ledger")
         self.step("finish", 1, "unsupported: 5")
         self.assertNotIn("ledger", self.command("acl list"))
         self.step("finish --skip-unsupported", 6)
-        self.assertRegex(self.command("acl list"), "key:audit +consume +topic:ledger")
-        self.assertNotRegex(self.command("acl list"), "publish.*ledger")
+        self.assertRegex(self.command("acl list"), "User:audit +Read@192.0.2.1 +Group:ledger")
+        self.assertNotRegex(self.command("acl list"), "Write.*ledger")
         self.assertIn("key:audit", self.command("quota list"))
 
     def test_planted_differences_are_found(self):

@@ -111,7 +111,8 @@ def flotilla(directory: Path) -> Server:
     (directory / "admin.key").touch(0o600)
     (directory / "admin.key").write_text(key)
     settings = [f"listen.client={NODE}", "listen.peer=127.0.0.1:31401", "listen.http=127.0.0.1:31402", "listen.text=127.0.0.1:31403",
-                f"listen.kafka={NODE_KAFKA}", "auth.enabled=on", "auth.bootstrap_key_file=admin.key", "storage.journal_file_bytes=16777216"]
+                f"listen.kafka={NODE_KAFKA}", "auth.enabled=on", "auth.kafka_acls=on", "auth.bootstrap_key_file=admin.key",
+                "storage.journal_file_bytes=16777216"]
     command = [BINARY, "server", "--node-id=1", "--data-dir=flotilla", *(f"--set={setting}" for setting in settings)]
     config = {"bootstrap.servers": NODE_KAFKA, "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "admin",
               "sasl.password": key}

@@ -16,7 +16,7 @@ use crate::groups::{Groups, by_group};
 use crate::partition::Partition;
 use crate::plan::{acls, quotas, settings};
 use crate::request::ImportRequest;
-use crate::selection::Selection;
+use crate::selection::{Selection, matches};
 use crate::source::{Metadata, OFFSETS_TOPIC, Source, SourceError, retry};
 use crate::target::Target;
 

@@ -135,7 +135,11 @@ mod tests {
             let sharing = Sharing::new(&rules, &principal);
             let others =
                 sharing.rules_of_others(AccessAction::Publish, Resource::Topic(topic), is_owner);
-            let others = Vec::from_iter(others.iter().map(|rule| rule.principal().to_string()));
+            let others = Vec::from_iter(
+                others
+                    .iter()
+                    .map(|rule| rule.native().unwrap().principal().to_string()),
+            );
             assert_eq!(others, expected, "{principal} {topic}");
         }
     }

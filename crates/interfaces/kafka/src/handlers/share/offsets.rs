@@ -7,6 +7,8 @@ use flotilla_client::internal::share_groups::{
     self, DeleteShareQueuesRequest, DescribeQueueRequest, MoveShareQueueRequest, ShareQueue,
 };
 use flotilla_client::{Client, ErrorCode, OffsetSpec, TopicId};
+use flotilla_local::AclTarget;
+use flotilla_types::kafka_acl::AclOperation;
 
 use super::describe;
 use super::heartbeat::with_message;
