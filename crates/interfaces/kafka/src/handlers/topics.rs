@@ -3,7 +3,7 @@
 use flotilla_client::admin::TopicDescription;
 use flotilla_client::{Client, ErrorCode, NewTopic, NodeId, TopicName};
 use flotilla_local::AclTarget;
-use flotilla_types::kafka_acl::AclOperation;
+use flotilla_types::kafka_acl::{AclOperation, AclPurpose};
 use flotilla_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use futures::FutureExt;
 
@@ -243,14 +243,25 @@ pub(super) async fn delete(
         timeout_ms,
     )
     .await;
+    let mut results = Vec::new();
+    for ((name, id), outcome) in deleted {
+        let name = match (name, &outcome) {
+            (Some(name), _) => Some(name.clone()),
+            (None, Ok(found)) => Some(found.to_string()),
+            (None, Err(error)) if error.code == KafkaError::TOPIC_AUTHORIZATION_FAILED => {
+                describable_name(call, client, *id).await
+            }
+            (None, Err(_)) => None,
+        };
+        results.push((name, *id, outcome));
+    }
     if call.version >= 1 {
         response.throttle_time();
     }
-    response.array(deleted, |response, ((name, id), outcome)| {
+    response.array(results, |response, (name, id, outcome)| {
         if call.version >= 6 {
-            let found = outcome.as_ref().ok().map(TopicName::as_str);
-            response.nullable_string(name.as_deref().or(found));
-            response.uuid(*id);
+            response.nullable_string(name.as_deref());
+            response.uuid(id);
         } else {
             response.string(name.as_deref().unwrap_or_default());
         }
@@ -263,6 +274,21 @@ pub(super) async fn delete(
     });
     response.end();
     Ok(())
+}
+
+async fn describable_name(call: &Call, client: &Client, id: u128) -> Option<String> {
+    match acl_checks::topic_name(call, client, id).await {
+        Ok(Some(name))
+            if acl_checks::allow(
+                call,
+                AclOperation::Describe,
+                AclTarget::Topic(name.as_str()),
+            ) =>
+        {
+            Some(name.to_string())
+        }
+        _ => None,
+    }
 }
 
 async fn delete_one(
@@ -300,6 +326,14 @@ async fn delete_one(
         && !acl_checks::allow(call, AclOperation::Delete, AclTarget::Cluster)
     {
         acl_checks::require(call, AclOperation::Describe, topic)?;
+    } else if acl_checks::allow(call, AclOperation::Describe, topic) {
+        // As in Kafka, a caller that may know it hears first that the topic is missing.
+        call.session
+            .client(AclPurpose::Plain)
+            .await?
+            .admin()
+            .describe_topic(&name)
+            .await?;
     }
     client.admin().delete_topic(&name).await?;
     Ok(name)
