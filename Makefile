@@ -630,6 +630,12 @@ chaos-volumes: $(NODE_TARGET) ## Empty, swap and roll back the volumes of nodes 
 	@python3 -B -m unittest --quiet jepsen.volumes.checker_test
 	@python3 -B -m jepsen.volumes $(NODE_DIRECTORY)/flotilla --rounds $(or $(ROUNDS),3) $(if $(SEED),--seed $(SEED))
 
+.PHONY: chaos-import
+chaos-import: $(NODE_TARGET) chaos-librdkafka ## Move 5 GB and three applications from Kafka into the reference deployment, with kills (KAFKA=3.9, CHAOS_ARGS=--help; needs root, Java, Maven and 35 GB)
+	@.ci/deps iproute2
+	@python3 -B -m unittest --quiet jepsen.moving.checker_test
+	@$(CACHE)/chaos-kafka/bin/python -B -m jepsen.moving $(NODE_DIRECTORY)/flotilla $(if $(KAFKA),--kafka $(KAFKA)) $(CHAOS_ARGS)
+
 .PHONY: chaos-conditional
 chaos-conditional: ## Run chaos for 5 minutes with 16 writers that race with conditional appends (SECONDS=, CHAOS_ARGS=)
 	@$(MAKE) chaos SECONDS=$(or $(SECONDS),300) CHAOS_ARGS="--workloads conditional --rate 800 --faults kill-leader,minority-leader $(CHAOS_ARGS)"
@@ -747,6 +753,11 @@ bench-workers: $(if $(FLOTILLA_BIN),,build) chaos-librdkafka ## Measure share co
 	@.ci/deps iproute2 protobuf-compiler
 	@$(if $(FLOTILLA_BIN),,$(BUILD_OPTIMISED) flotilla-examples --example queue_driver)
 	@FLOTILLA_BIN=$(or $(FLOTILLA_BIN),$(OPTIMISED)/flotilla) $(CACHE)/chaos-kafka/bin/python -B -m benches.workers $(BENCH_ARGS)
+
+.PHONY: bench-import
+bench-import: $(NODE_TARGET) chaos-librdkafka ## Measure the import from Kafka beside MirrorMaker 2, and the pause of the applications (BENCH_ARGS=--help; needs root, Java and Maven)
+	@.ci/deps iproute2
+	@$(CACHE)/chaos-kafka/bin/python -B -m benches.kafka_import $(NODE_DIRECTORY)/flotilla $(BENCH_ARGS)
 
 .PHONY: bench-takeover
 bench-takeover: $(NODE_TARGET) ## Measure the pause of a handover and of a failover with 10 GB in 300 partitions (BENCH_ARGS=--help; needs root, micromamba and 50 GB)
