@@ -84,11 +84,13 @@ impl Security {
     }
 
     fn parse(text: &str) -> Result<Self, PropertiesError> {
+        // Java also ends a line at a single carriage return. As a part of a value, the next lines would appear in errors.
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let mut lines = text.lines().map(str::trim);
         if lines.all(|line| line.is_empty() || line.starts_with(['#', '!'])) {
             return Ok(Self::default());
         }
-        let properties = match parse_properties(text) {
+        let properties = match parse_properties(&text) {
             Err(SyntaxError::Yaml) => return Err(PropertiesError::NoProperties),
             parsed => parsed?,
         };
@@ -312,6 +314,11 @@ mod tests {
             assert_eq!(login.mechanism, Mechanism::ScramSha512);
             assert_eq!((&*login.user, &*login.password), ("ann", "a username=\"b;"));
         }
+    }
+
+    #[test]
+    fn carriage_return_ends_a_line() {
+        assert!(!refusal("security.protocol=TLS\rsasl.password=secret").contains("secret"));
     }
 
     #[test]
