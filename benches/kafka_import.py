@@ -15,7 +15,7 @@ from jepsen.moving.java import VERSIONS, java
 from jepsen.moving.librdkafka import admin, client, results
 from jepsen.moving.source import Source
 from jepsen.moving.writing import Sender
-from tests.deployment import REFERENCE, DeploymentError, running, write_properties
+from tests.deployment import REFERENCE, Deployment, DeploymentError, running, write_properties
 from tests.deployment.network import Zones
 
 from .comparison import machine
@@ -32,9 +32,10 @@ CONSUMER_TUNING = {"max.poll.records": "5000", "fetch.max.bytes": "16777216", "r
 class MirrorMaker:
     """One worker of Kafka Connect, which stays warm. Each copy is a new MirrorSourceConnector."""
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: Source, deployment: Deployment) -> None:
         self.source = source
-        deployment = source.deployment
+        self.deployment = deployment
+        self.admin = admin.AdminClient({**deployment.team.librdkafka(), "log_level": 0})
         self.target = deployment.team.java()
         converter = "org.apache.kafka.connect.converters.ByteArrayConverter"
         file = write_properties(deployment.directory / "mirror.properties", {
@@ -75,7 +76,7 @@ class MirrorMaker:
 
 
 class Benchmark:
-    def __init__(self, source: Source, options: argparse.Namespace) -> None:
+    def __init__(self, source: Source, mirror_maker: MirrorMaker, options: argparse.Namespace) -> None:
         self.source = source
         self.deployment = source.deployment
         self.options = options
@@ -83,7 +84,7 @@ class Benchmark:
         self.records: int = options.megabytes * 10**6 // VALUE_BYTES
         self.target = {**self.deployment.team.librdkafka(), "log_level": 0}
         self.admin = admin.AdminClient(self.target)
-        self.mirror_maker = MirrorMaker(source)
+        self.mirror_maker = mirror_maker
         self.peak_mb = 0.0
 
     def run(self) -> None:
@@ -116,11 +117,11 @@ class Benchmark:
     def mirror(self, codec: str, alias: str) -> float:
         """The rate in MB/s, from the first record in the target to the last one."""
         topic = f"{alias}.{PREFIX}{codec}"
-        self.deployment.team.run("topic", "create", topic, "--partitions", len(self.partitions))
+        self.mirror_maker.deployment.team.run("--timeout=60s", "topic", "create", topic, "--partitions", len(self.partitions))
         ends = {client.TopicPartition(topic, index): admin.OffsetSpec.latest() for index in self.partitions}
 
         def stored() -> int:
-            return sum(end.offset for end in results(self.admin.list_offsets(ends)))
+            return sum(end.offset for end in results(self.mirror_maker.admin.list_offsets(ends)))
 
         self.mirror_maker.start(alias, codec)
         self.deployment.wait_until("MirrorMaker writes", stored, interval=0.1)
@@ -128,7 +129,7 @@ class Benchmark:
         self.deployment.wait_until("MirrorMaker has copied everything", lambda: stored() >= self.records, timeout=1200, interval=0.2)
         seconds = time.monotonic() - started
         self.mirror_maker.stop(alias)
-        results(self.admin.delete_topics([topic]))
+        results(self.mirror_maker.admin.delete_topics([topic]))
         return self.records * VALUE_BYTES / 1e6 / seconds
 
     def copy(self, codec: str) -> float:
@@ -182,7 +183,7 @@ class Benchmark:
 
     def foreign_cpu_seconds(self) -> float:
         assert isinstance(self.deployment.network, Zones)
-        usages = [node.usage() for node in self.deployment.nodes]
+        usages = [node.usage() for node in {*self.deployment.nodes, *self.mirror_maker.deployment.nodes}]
         usages += [process.usage() for process in (*self.source.processes.values(), self.mirror_maker.process)]
         usages.append(self.deployment.network.router_usage())
         own = sum(usage.cpu_seconds for usage in usages) + sum(os.times()[:4])
@@ -197,6 +198,7 @@ def main() -> None:
     parser = argparse.ArgumentParser("python3 -m benches.kafka_import", description=__doc__,
                                      formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("binary", type=Path, help="the program flotilla")
+    parser.add_argument("--mirror-binary", type=Path, help="MirrorMaker writes to a second cluster with this program, on the same hosts")
     parser.add_argument("--kafka", choices=VERSIONS, default=VERSIONS[-1], help="the version of the brokers")
     parser.add_argument("--megabytes", type=int, default=600, help="of the values in each of the two topics")
     parser.add_argument("--partitions", type=int, default=200, help="of both topics together")
@@ -208,9 +210,15 @@ def main() -> None:
     # The hosts of the deployment cannot download anything.
     java()
     java(options.kafka)
-    with running(options.binary, REFERENCE) as deployment, deployment.clients.entered():
+    with running(options.binary, REFERENCE) as deployment, deployment.clients.entered(), contextlib.ExitStack() as stack:
         print(machine.describe(deployment.directory), flush=True)
-        Benchmark(Source(deployment, options.kafka), options).run()
+        mirror_target = deployment
+        if options.mirror_binary:
+            mirror_target = stack.enter_context(Deployment(options.mirror_binary, REFERENCE, beside=deployment))
+            mirror_target.start()
+            mirror_target.team = mirror_target.create_key("mirror", "all topic:shop.*")
+        source = Source(deployment, options.kafka)
+        Benchmark(source, MirrorMaker(source, mirror_target), options).run()
 
 
 if __name__ == "__main__":
