@@ -21,7 +21,8 @@ pub(crate) enum FrameError {
     #[error("it sends HTTP, which is served at listen.http")]
     Http,
     #[error(
-        "it sends TLS, but this port has none: set tls.certificate_file on the node, or security.protocol=PLAINTEXT in the client"
+        "it sends TLS, but this port has none: set security.protocol=PLAINTEXT or SASL_PLAINTEXT in the client. For TLS, the node \
+         needs tls.certificate_file, and listen.kafka_external also kafka.external_tls=on"
     )]
     Tls,
     #[error("its request has {0} bytes, and {KAFKA_REQUEST_BYTES_MAX} are allowed")]

@@ -49,7 +49,10 @@ pub(super) async fn describe(
     if call.version >= 3 {
         response.i16(error.0);
     }
-    response.array([sizes.unwrap_or_default()], |response, sizes| {
+    // As in Kafka, a caller that is refused gets no directory.
+    let directory =
+        (error != KafkaError::CLUSTER_AUTHORIZATION_FAILED).then(|| sizes.unwrap_or_default());
+    response.array(directory, |response, sizes| {
         response.i16(error.0);
         response.string(DIRECTORY);
         response.array(sizes, |response, (name, partitions)| {

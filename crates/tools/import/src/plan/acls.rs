@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use flotilla_types::kafka_acl::{ANONYMOUS_USER, Acl, AclFields, AclResourceType, WILDCARD};
+use flotilla_types::limits::PRINCIPAL_CLAIM_BYTES_MAX;
 use flotilla_types::{Principal, kafka_user};
 
 use crate::finding::{Finding, Level};
@@ -59,6 +60,7 @@ pub(crate) fn plan(listed: &[source::Acl], other_topics: &BTreeSet<String>) -> A
             None => plan.acls.push(acl),
         }
     }
+    plan.check_subjects();
     plan
 }
 
@@ -89,6 +91,26 @@ impl AclPlan {
         }
         principals.retain(|principal| Principal::parse(principal).is_ok());
         principals
+    }
+
+    /// A certificate authenticates with its only common name, or else with a DNS name, which its subject does not show.
+    fn check_subjects(&mut self) {
+        let users: BTreeSet<_> = self.acls.iter().filter_map(Acl::user).collect();
+        for user in users {
+            let problem = if user.len() > PRINCIPAL_CLAIM_BYTES_MAX {
+                format!(
+                    "its name has more than {PRINCIPAL_CLAIM_BYTES_MAX} bytes, so its ACLs do not apply here"
+                )
+            } else if kafka_user::is_distinguished_name(user)
+                && kafka_user::common_names(user).count() != 1
+            {
+                "a certificate with no common name or with several authenticates here only if it has a DNS name".to_owned()
+            } else {
+                continue;
+            };
+            self.findings
+                .push(Level::Unsupported.finding(format!("user {user}: {problem}")));
+        }
     }
 
     fn leave_out(&mut self, acl: &Acl, reason: impl fmt::Display) {
@@ -158,6 +180,17 @@ mod tests {
         let plan = plan(&acls.map(listed), &BTreeSet::new());
         assert_eq!(texts(&plan), [acls[2]]);
         assert_eq!(plan.findings.len(), 2);
+    }
+
+    #[test]
+    fn certificate_that_may_be_locked_out_is_reported() {
+        let acls = [
+            "User:CN=svc,CN=Users,DC=shop Read Topic:a",
+            "User:CN=svc,DC=shop Read Topic:a",
+        ];
+        let plan = plan(&acls.map(listed), &BTreeSet::new());
+        assert_eq!(plan.acls.len(), 2);
+        assert_eq!(plan.findings.len(), 1);
     }
 
     #[test]
