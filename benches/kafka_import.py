@@ -15,7 +15,13 @@ from jepsen.moving.java import VERSIONS, java
 from jepsen.moving.librdkafka import admin, client, results
 from jepsen.moving.source import Source
 from jepsen.moving.writing import Sender
-from tests.deployment import REFERENCE, Deployment, DeploymentError, running, write_properties
+from tests.deployment import (
+    REFERENCE,
+    Deployment,
+    DeploymentError,
+    running,
+    write_properties,
+)
 from tests.deployment.network import Zones
 
 from .comparison import machine
