@@ -44,6 +44,12 @@ pub(in crate::handlers) async fn as_classic(
         response.throttle_time();
     }
     response.array(groups, |response, (id, group, operations)| {
+        // Before version 6, a missing group is no error.
+        let operations = if version >= 6 && group.is_err() {
+            NOT_ASKED
+        } else {
+            operations
+        };
         match &group {
             _ if version >= 6 => write_error(response, group.as_ref().err()),
             Err(error) if error.code == KafkaError::GROUP_ID_NOT_FOUND => {
@@ -174,12 +180,15 @@ async fn describe_all(
     .await;
     let mut groups = Vec::with_capacity(ids.len());
     for (id, group) in ids.into_iter().zip(described) {
-        let operations = if group.is_ok() {
+        let group = group.map_err(group_error);
+        let is_missing =
+            matches!(&group, Err(error) if error.code == KafkaError::GROUP_ID_NOT_FOUND);
+        let operations = if group.is_ok() || is_missing {
             authorized.on_group(&stored_id(&id)).await
         } else {
             NOT_ASKED
         };
-        groups.push((id, group.map_err(group_error), operations));
+        groups.push((id, group, operations));
     }
     groups
 }
