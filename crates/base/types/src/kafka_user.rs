@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+pub use crate::percent::{percent_decode, percent_encode};
 use crate::{Principal, PrincipalKind};
 
 /// The claim of a principal that holds the subject of its token or certificate.
@@ -40,20 +41,6 @@ pub fn of(principal: &Principal) -> Option<&str> {
 /// The principal of a rule for this user. Characters that a rule cannot contain are percent-encoded.
 pub fn to_rule_principal(kind: PrincipalKind, user: &str) -> String {
     format!("{}:{MARKER}{}", kind.as_str(), percent_encode(user))
-}
-
-/// Encodes white space, control characters, `%` and `*`, so that the text can be part of a word of a rule.
-pub fn percent_encode(text: &str) -> String {
-    let mut encoded = String::new();
-    for character in text.chars() {
-        if character.is_whitespace() || character.is_control() || "%*".contains(character) {
-            let bytes = character.to_string().into_bytes();
-            encoded.extend(bytes.iter().map(|byte| format!("%{byte:02X}")));
-        } else {
-            encoded.push(character);
-        }
-    }
-    encoded
 }
 
 /// The user to which the principal `KIND:NAME` of a rule refers. `None` if the name is an ordinary one.
@@ -133,28 +120,6 @@ fn is_encoded(value: &str) -> bool {
     let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     let digits = value.strip_prefix('#');
     digits.is_some_and(|digits| !digits.is_empty() && digits.bytes().all(is_digit))
-}
-
-/// A `%` without two hexadecimal digits stands for itself.
-pub fn percent_decode(text: &str) -> Cow<'_, str> {
-    let Some((start, escapes)) = text.split_once('%') else {
-        return Cow::Borrowed(text);
-    };
-    let mut bytes = start.as_bytes().to_vec();
-    for part in escapes.split('%') {
-        let (byte, rest) = leading_byte(part).unwrap_or((b'%', part));
-        bytes.push(byte);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    String::from_utf8(bytes).map_or(Cow::Borrowed(text), Cow::Owned)
-}
-
-fn leading_byte(text: &str) -> Option<(u8, &str)> {
-    let (digits, rest) = text.split_at_checked(2)?;
-    if digits.starts_with('+') {
-        return None;
-    }
-    Some((u8::from_str_radix(digits, 16).ok()?, rest))
 }
 
 #[cfg(test)]

@@ -28,6 +28,7 @@ mod log;
 mod memory;
 mod message_id;
 mod names;
+mod percent;
 mod principal;
 mod schema_compatibility;
 mod source_position;

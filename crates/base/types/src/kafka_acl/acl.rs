@@ -6,8 +6,8 @@ use super::{
     AclHost, AclOperation, AclPattern, AclPermission, AclResourceType, CLUSTER_NAME, WILDCARD,
 };
 use crate::group_names;
-use crate::kafka_user::{percent_decode, percent_encode};
 use crate::limits::ACCESS_RULE_BYTES_MAX;
+use crate::percent::{percent_decode, percent_encode};
 
 const USER_PREFIX: &str = "User:";
 const EVERY_USER: &str = "User:*";
