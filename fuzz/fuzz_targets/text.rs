@@ -55,7 +55,7 @@ impl TextBackend for OneLog {
 
     fn initial_caller(&self, _: &RemoteCertificate) {}
 
-    async fn authenticate(&self, token: String) -> Result<(), TextError> {
+    async fn authenticate(&self, _: &(), token: String) -> Result<(), TextError> {
         match token.len() {
             0..5 => Ok(()),
             _ => Err(TextError::new(
