@@ -202,10 +202,14 @@ impl Cluster {
 
     /// Appends on the current leader and retries until the append is acknowledged.
     pub(crate) async fn append(&self, batch: &RecordBatch) -> Offset {
+        self.append_at(batch, now()).await
+    }
+
+    async fn append_at(&self, batch: &RecordBatch, time: Timestamp) -> Offset {
         let appending = async {
             loop {
                 let partition = self.partition(self.leader().await);
-                let outcome = match partition.submit(batch, now()).await {
+                let outcome = match partition.submit(batch, time).await {
                     Ok(ticket) => ticket.wait().await,
                     Err(error) => Err(error),
                 };
@@ -501,11 +505,10 @@ async fn a_clock_that_is_set_back_loses_nothing() {
 async fn a_partition_that_is_ahead_of_time_can_be_set_back() {
     const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1_000;
     let cluster = Cluster::start().await;
-    let partition = cluster.partition(cluster.leader().await);
     let in_a_year = Timestamp::from_millis(now().as_millis() + YEAR_MS);
-    let ticket = partition.submit(&batch(0), in_a_year).await.unwrap();
-    timeout(TIMEOUT, ticket.wait()).await.unwrap().unwrap();
+    cluster.append_at(&batch(0), in_a_year).await;
     cluster.append(&batch(1)).await;
+    let partition = cluster.partition(cluster.leader().await);
     assert_eq!(partition.clock(), in_a_year);
 
     let right = now();
