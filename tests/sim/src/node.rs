@@ -494,7 +494,7 @@ async fn keep_retention(raft: Arc<RaftNode>, machine: Arc<Machine>) {
             // Errors are ignored: the next run deletes what is still due.
             let _ = partition.retain(machine.now(), &config).await;
             let _ = partition
-                .delete_expired(config.retention_ms, machine.now())
+                .delete_expired(config.retention_ms, machine.now(), 0)
                 .await;
         }
         for partition in PARTITIONS

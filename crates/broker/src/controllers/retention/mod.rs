@@ -142,11 +142,13 @@ async fn delete_expired(node: &Node, topic: &Topic, partition: &Partition) {
     if !node.agreed_time.is_agreed() || !node.is_expiry_final() || Restore::is_hidden(topic) {
         return;
     }
-    let mut now = node.deletion_time().get();
-    if topic.is_internal {
-        now = now.minus_millis(now.as_millis().unsigned_abs() % INTERNAL_EXPIRY_STEP_MS);
-    }
-    let deletion = partition.delete_expired(topic.config.retention_ms(), now);
+    let now = node.deletion_time().get();
+    let lag_ms = if topic.is_internal {
+        now.as_millis().unsigned_abs() % INTERNAL_EXPIRY_STEP_MS
+    } else {
+        0
+    };
+    let deletion = partition.delete_expired(topic.config.retention_ms(), now, lag_ms);
     if let Ok(Err(error)) = timeout(STEP_TIMEOUT, deletion).await {
         tracing::debug!(group = %partition.raft_group(), %error, "cannot delete expired records");
     }

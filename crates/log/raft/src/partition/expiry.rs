@@ -47,16 +47,18 @@ impl Expiry {
         self.current.max(self.inherited)
     }
 
-    pub(super) fn is_deletion_due(&self) -> bool {
+    /// The bound for a deletion, if one is due. It spares what has expired by this retention in the last `lag_ms`.
+    pub(super) fn due_bound(&self, lag_ms: u64) -> Option<Timestamp> {
+        let bound = self.current.map(|current| current.minus_millis(lag_ms));
         if self.inherited.is_some() {
-            return true;
+            return bound.max(self.inherited);
         }
-        let Some((current, retention_ms)) = self.current.zip(self.retention_ms) else {
-            return false;
-        };
-        let delay_ms = (retention_ms / DELAY_DIVISOR).min(DELAY_MS_MAX);
-        self.deleted
-            .is_none_or(|deleted| deleted.as_millis().abs_diff(current.as_millis()) >= delay_ms)
+        let bound = bound?;
+        let delay_ms = (self.retention_ms? / DELAY_DIVISOR).min(DELAY_MS_MAX);
+        let is_due = self
+            .deleted
+            .is_none_or(|deleted| deleted.as_millis().abs_diff(bound.as_millis()) >= delay_ms);
+        is_due.then_some(bound)
     }
 
     pub(super) fn note_deleted(&mut self, bound: Timestamp) {
@@ -89,9 +91,18 @@ mod tests {
         let mut expiry = Expiry::default();
         assert_eq!(advance(&mut expiry, Some(1), Some(800), 1_000), Some(200));
         assert_eq!(advance(&mut expiry, Some(1), None, 5_000), Some(200));
-        assert!(expiry.is_deletion_due());
+        assert!(expiry.due_bound(0).is_some());
         expiry.note_deleted(Timestamp::from_millis(200));
         assert_eq!(advance(&mut expiry, Some(1), None, 5_000), None);
+    }
+
+    #[test]
+    fn lag_spares_nothing_that_an_earlier_retention_has_hidden() {
+        let mut expiry = Expiry::default();
+        advance(&mut expiry, Some(1), Some(100), 1_900);
+        assert_eq!(expiry.due_bound(900), Some(Timestamp::from_millis(900)));
+        advance(&mut expiry, Some(1), Some(800), 1_950);
+        assert_eq!(expiry.due_bound(950), Some(Timestamp::from_millis(1_800)));
     }
 
     #[test]
@@ -110,7 +121,7 @@ mod tests {
         expiry.note_deleted(Timestamp::from_millis(200));
         for (now, is_due) in [(1_099, false), (1_100, true)] {
             advance(&mut expiry, Some(1), Some(800), now);
-            assert_eq!(expiry.is_deletion_due(), is_due);
+            assert_eq!(expiry.due_bound(0).is_some(), is_due);
         }
     }
 }

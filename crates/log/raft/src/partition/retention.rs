@@ -30,18 +30,23 @@ impl Partition {
         self.appender.expiry.lock().advance(term, retention_ms, now)
     }
 
-    /// Deletes the expired records that share their interval with later ones, unless that was done a short time ago.
+    /// Deletes the expired records that share their interval with later ones, unless that was done a short time ago. Those that
+    /// have expired in the last `lag_ms` may wait. `now` must be the time that readers use.
     pub async fn delete_expired(
         &self,
         retention_ms: Option<u64>,
         now: Timestamp,
+        lag_ms: u64,
     ) -> Result<(), CompactionError> {
-        let Some(oldest) = self.oldest_kept(retention_ms, now) else {
+        let term = self.group.leading_term();
+        let due = {
+            let mut expiry = self.appender.expiry.lock();
+            expiry.advance(term, retention_ms, now);
+            expiry.due_bound(lag_ms)
+        };
+        let Some(oldest) = due else {
             return Ok(());
         };
-        if !self.appender.expiry.lock().is_deletion_due() {
-            return Ok(());
-        }
         // A new leader may not know yet that the records before its log are in the archive.
         self.wait_settled().await?;
         let start = self.log_start(Some(oldest)).await?;
