@@ -141,10 +141,9 @@ impl Node {
         let subject = subject_of(resource).filter(|_| resource.kind().takes(action))?;
         // A subject shows no settings of its topic, so a denial of `DescribeConfigs` does not hide it.
         let caller = &match caller.context() {
-            Some(context) => caller.in_context(CallContext {
-                purpose: AclPurpose::Plain,
-                ..context
-            }),
+            Some(context) => {
+                caller.in_context(CallContext::new(context.address, AclPurpose::Plain))
+            }
             None => caller.clone(),
         };
         let is_allowed =

@@ -6,6 +6,7 @@ use super::codes::codes;
 
 /// Where a call comes from. It travels with the principal, also to other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub struct CallContext {
     pub address: IpAddr,
     pub purpose: AclPurpose,
@@ -14,6 +15,7 @@ pub struct CallContext {
 codes! {
     /// The request of Kafka for which a call is made. One request takes several calls, and the ACL that Kafka requires for the
     /// request must suffice for all of them.
+    #[non_exhaustive]
     AclPurpose {
         /// The call does not come from Kafka's port.
         OtherInterface = 0,
@@ -43,6 +45,10 @@ codes! {
 impl CallContext {
     /// Stands for an address that is not known, or that no ACL names.
     pub const OTHER_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+
+    pub const fn new(address: IpAddr, purpose: AclPurpose) -> Self {
+        Self { address, purpose }
+    }
 
     /// For gRPC, HTTP and the text protocol.
     pub fn of_other_interface(address: Option<IpAddr>) -> Self {

@@ -51,11 +51,9 @@ pub(crate) fn read(headers: &MetadataMap) -> Result<(Principal, ValidUntil), Api
         return Ok((principal, valid_until));
     };
     let purpose = i8::try_from(message.acl_purpose).map_err(|_| refuse())?;
-    let context = CallContext {
-        address: address.parse().map_err(|_| refuse())?,
-        // A later release may have further purposes.
-        purpose: AclPurpose::with_code(purpose).unwrap_or(AclPurpose::Plain),
-    };
+    // A later release may have further purposes.
+    let purpose = AclPurpose::with_code(purpose).unwrap_or(AclPurpose::Plain);
+    let context = CallContext::new(address.parse().map_err(|_| refuse())?, purpose);
     Ok((principal.in_context(context), valid_until))
 }
 

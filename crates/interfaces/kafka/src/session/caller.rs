@@ -19,11 +19,9 @@ pub(crate) struct Caller {
 
 impl Caller {
     pub(super) fn new(shared: Arc<CallerClient>, address: IpAddr) -> Self {
-        let purpose = AclPurpose::Plain;
+        let context = CallContext::new(address, AclPurpose::Plain);
         Self {
-            principal: shared
-                .principal
-                .in_context(CallContext { address, purpose }),
+            principal: shared.principal.in_context(context),
             address,
             shared,
             by_purpose: Mutex::default(),
@@ -36,10 +34,7 @@ impl Caller {
     }
 
     pub(super) fn client_for(&self, purpose: AclPurpose) -> Client {
-        let context = CallContext {
-            address: self.address,
-            purpose,
-        };
+        let context = CallContext::new(self.address, purpose);
         let mut clients = self.by_purpose.lock();
         clients
             .entry(purpose)

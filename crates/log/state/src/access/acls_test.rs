@@ -24,7 +24,7 @@ fn with_subject(text: &str, subject: &str) -> Principal {
 
 fn caller(purpose: AclPurpose, address: &str) -> Principal {
     let address = address.parse().unwrap();
-    principal("key:a").in_context(CallContext { address, purpose })
+    principal("key:a").in_context(CallContext::new(address, purpose))
 }
 
 #[test]
