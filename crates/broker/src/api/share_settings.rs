@@ -142,8 +142,7 @@ pub(crate) async fn require_support(
 ) -> Result<(), ApiError> {
     for name in LATER_SETTINGS {
         if changes.get(name).is_some_and(Option::is_some) {
-            let required = node.require_level(LATER_LEVEL, name).await;
-            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+            node.require_level_without_retry(LATER_LEVEL, name).await?;
         }
     }
     Ok(())

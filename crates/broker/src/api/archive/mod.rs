@@ -149,11 +149,9 @@ impl ArchiveService {
     }
 
     async fn require_level(&self) -> Result<(), ApiError> {
-        let required = self
-            .node
-            .require_level(ArchiveInfo::LEVEL, "this command")
-            .await;
-        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+        self.node
+            .require_level_without_retry(ArchiveInfo::LEVEL, "this command")
+            .await
     }
 }
 

@@ -17,7 +17,6 @@ mod warnings;
 use std::sync::Arc;
 
 use flotilla_protocol::ApiError;
-use flotilla_types::ErrorCode;
 use futures::future::BoxFuture;
 
 pub(crate) use self::adoption::{Adoption, Promoting};
@@ -50,8 +49,9 @@ impl ApiService for BackupService {
 
     fn check_available(&self) -> BoxFuture<'_, Result<(), ApiError>> {
         Box::pin(async move {
-            let required = self.node.require_level(LEVEL, "backup format 2").await;
-            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+            self.node
+                .require_level_without_retry(LEVEL, "backup format 2")
+                .await
         })
     }
 }

@@ -7,7 +7,6 @@ use flotilla_protocol::ApiError;
 use flotilla_protocol::internal::v1 as internal;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{KafkaAdminCommand, MetadataCommand};
-use flotilla_types::ErrorCode;
 use tokio::time::Instant;
 
 use crate::core::call::{Access, ApiService, Audit, Call, Local, LocalCall};
@@ -31,9 +30,8 @@ impl KafkaAdminService {
         let node = &self.node;
         node.refuse_when_stopping()?;
         let feature = "users with passwords and settings of groups";
-        let supported = node.require_level(KafkaAdminCommand::LEVEL, feature).await;
-        // Clients do not retry this code until their deadline.
-        supported.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+        node.require_level_without_retry(KafkaAdminCommand::LEVEL, feature)
+            .await?;
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let command = MetadataCommand::KafkaAdmin(command);
         let proposed = node.propose(&command, deadline).await?;

@@ -6,7 +6,7 @@ use flotilla_local::{LocalQueues, QueueFormat};
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessAction, Resource};
 use flotilla_state::metadata::{FormatLevel, MetadataState, Work};
-use flotilla_types::{ErrorCode, WorkName};
+use flotilla_types::WorkName;
 use tokio::sync::watch;
 
 use super::owners::Owners;
@@ -42,8 +42,9 @@ impl QueueService {
 
     /// Refuses a feature that a node of 0.3.0 would not understand, with an error that clients do not retry.
     pub(super) async fn require_upgrade(&self, feature: &str) -> Result<(), ApiError> {
-        let required = self.node.require_level(SAVED_LEASES_LEVEL, feature).await;
-        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+        self.node
+            .require_level_without_retry(SAVED_LEASES_LEVEL, feature)
+            .await
     }
 
     /// Fails unless the queue exists, and the caller may perform the action on it.

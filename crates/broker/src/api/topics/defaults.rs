@@ -71,9 +71,8 @@ impl LocalCall for v1::AlterTopicDefaultsRequest {
         let unset: Vec<_> = self.reset.iter().map(|key| exact_key(key)).collect();
         check_changes(&set, &unset)?;
         let level = MetadataState::TOPIC_DEFAULTS_LEVEL;
-        let supported = node.require_level(level, "defaults of the cluster").await;
-        // Clients do not retry this code until their deadline.
-        supported.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+        node.require_level_without_retry(level, "defaults of the cluster")
+            .await?;
         node.catch_up().await?;
         let set = set.into_iter().collect();
         let command = MetadataCommand::AlterTopicDefaults { set, unset };

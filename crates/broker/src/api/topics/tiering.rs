@@ -22,10 +22,8 @@ pub(crate) async fn check_tiering(
         return Ok(());
     }
     require_archive(node, topic)?;
-    let required = node
-        .require_level(Topic::KAFKA_SETTINGS_LEVEL, "tiered storage")
-        .await;
-    required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    node.require_level_without_retry(Topic::KAFKA_SETTINGS_LEVEL, "tiered storage")
+        .await
 }
 
 /// The same for a new topic with chosen replicas, whose command needs that format level anyway.

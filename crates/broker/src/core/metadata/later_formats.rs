@@ -50,8 +50,8 @@ impl Node {
             return Ok(());
         };
         let feature = format!("{name} in filters");
-        let required = self.require_level(FILTER_ERRORS_LEVEL, &feature).await;
-        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+        self.require_level_without_retry(FILTER_ERRORS_LEVEL, &feature)
+            .await
     }
 
     /// The format level of the cluster. In a cluster that has just started, waits briefly until it is raised.
@@ -88,52 +88,53 @@ impl Node {
         Err(ApiError::new(ErrorCode::Overloaded, message))
     }
 
-    /// Like [`Self::require_level`] for [`OWNERS_LEVEL`], with an error that clients do not retry until their deadline.
-    pub(crate) async fn require_owners(&self, feature: &str) -> Result<(), ApiError> {
-        let required = self.require_level(OWNERS_LEVEL, feature).await;
+    /// Like [`Self::require_level`], with an error that clients do not retry until their deadline.
+    pub(crate) async fn require_level_without_retry(
+        &self,
+        level: FormatLevel,
+        feature: &str,
+    ) -> Result<(), ApiError> {
+        let required = self.require_level(level, feature).await;
         required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+    }
+
+    /// The same for [`OWNERS_LEVEL`].
+    pub(crate) async fn require_owners(&self, feature: &str) -> Result<(), ApiError> {
+        self.require_level_without_retry(OWNERS_LEVEL, feature)
+            .await
     }
 
     /// The same for [`KEY_ROTATION_LEVEL`].
     pub(crate) async fn require_key_rotation(&self) -> Result<(), ApiError> {
-        let required = self
-            .require_level(KEY_ROTATION_LEVEL, "the rotation of keys")
-            .await;
-        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+        self.require_level_without_retry(KEY_ROTATION_LEVEL, "the rotation of keys")
+            .await
     }
 
     /// The same for [`QUEUES_LEVEL`].
     pub(crate) async fn require_queues(&self) -> Result<(), ApiError> {
-        let required = self
-            .require_level(QUEUES_LEVEL, "queues and share groups")
-            .await;
-        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+        self.require_level_without_retry(QUEUES_LEVEL, "queues and share groups")
+            .await
     }
 
     /// The same for [`KAFKA_SECURITY_LEVEL`].
     pub(crate) async fn require_kafka_security(&self) -> Result<(), ApiError> {
-        let required = self
-            .require_level(
-                KAFKA_SECURITY_LEVEL,
-                "the ACLs and users of auth.kafka_acls",
-            )
-            .await;
-        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+        self.require_level_without_retry(
+            KAFKA_SECURITY_LEVEL,
+            "the ACLs and users of auth.kafka_acls",
+        )
+        .await
     }
 
     /// The same for the level of the schema registry.
     pub(crate) async fn require_subjects(&self) -> Result<(), ApiError> {
-        let required = self
-            .require_level(SubjectCommand::LEVEL, "the schema registry")
-            .await;
-        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+        self.require_level_without_retry(SubjectCommand::LEVEL, "the schema registry")
+            .await
     }
 
     /// The same for the features of the registry that format level 4 has added.
     pub(crate) async fn require_later_subjects(&self, feature: &str) -> Result<(), ApiError> {
         let level = Topic::SUBJECTS_LEVEL.max(SubjectCommand::METADATA_LEVEL);
-        let required = self.require_level(level, feature).await;
-        required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))
+        self.require_level_without_retry(level, feature).await
     }
 
     /// Leaves settings out of the configurations of topics that come from a profile and that some nodes do not know
@@ -214,10 +215,8 @@ impl Node {
             self.require_queues().await?;
         }
         if subscription_key(command, |key| key == DeliveryOptions::DECODE_KEY).is_some() {
-            let required = self
-                .require_level(DECODING_LEVEL, "decode of subscriptions")
-                .await;
-            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+            self.require_level_without_retry(DECODING_LEVEL, "decode of subscriptions")
+                .await?;
         }
         if subscription_key(command, |key| {
             key == DeliveryOptions::STORED_IN_FLIGHT_KEY
@@ -225,19 +224,18 @@ impl Node {
         })
         .is_some()
         {
-            let required = self
-                .require_level(
-                    QUEUE_OPTIONS_LEVEL,
-                    "max_in_flight and save_expiring_unused of queues",
-                )
-                .await;
-            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+            self.require_level_without_retry(
+                QUEUE_OPTIONS_LEVEL,
+                "max_in_flight and save_expiring_unused of queues",
+            )
+            .await?;
         }
         if subscription_key(command, |key| key == DeliveryOptions::ON_FILTER_ERROR_KEY).is_some() {
-            let required = self
-                .require_level(FILTER_ERRORS_LEVEL, "on_filter_error of subscriptions")
-                .await;
-            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+            self.require_level_without_retry(
+                FILTER_ERRORS_LEVEL,
+                "on_filter_error of subscriptions",
+            )
+            .await?;
         }
         for config in subscription_configs(command) {
             if let Some(filter) = config.get("filter") {
@@ -246,8 +244,8 @@ impl Node {
         }
         if let Some(key) = subscription_key(command, SubscriptionSettings::is_later) {
             let feature = format!("{key} of subscriptions");
-            let required = self.require_level(PUSH_OPTIONS_LEVEL, &feature).await;
-            required.map_err(|error| ApiError::new(ErrorCode::ConfigInvalid, error.message))?;
+            self.require_level_without_retry(PUSH_OPTIONS_LEVEL, &feature)
+                .await?;
         }
         let Some(key) = later_key(command) else {
             return Ok(());
@@ -322,10 +320,7 @@ fn uses_subjects(command: &MetadataCommand) -> bool {
             let mut rules = grant.iter().chain(revoke);
             rules.any(|rule| rule.resource_kind() == Some(ResourceKind::Subject))
         }
-        MetadataCommand::Together { commands, .. } => commands.iter().any(uses_subjects),
-        MetadataCommand::Part(part) => part.commands.iter().any(uses_subjects),
-        MetadataCommand::OnBehalf(request) => uses_subjects(&request.command),
-        _ => false,
+        _ => nested(command).iter().any(uses_subjects),
     }
 }
 
@@ -344,19 +339,11 @@ fn later_feature_of_subjects(command: &MetadataCommand) -> Option<&'static str> 
         MetadataCommand::AlterTopic { set, unset, .. } => {
             (lists(set) || unset.iter().any(|key| TopicSubjects::is_key(key))).then_some(SETTINGS)
         }
-        MetadataCommand::Together { commands, .. } => {
-            commands.iter().find_map(later_feature_of_subjects)
-        }
-        MetadataCommand::Part(part) => part.commands.iter().find_map(later_feature_of_subjects),
-        MetadataCommand::OnBehalf(request) => later_feature_of_subjects(&request.command),
-        _ => None,
+        _ => nested(command).iter().find_map(later_feature_of_subjects),
     }
 }
 
 fn uses_kafka_security(command: &MetadataCommand) -> bool {
-    if nested(command).iter().any(uses_kafka_security) {
-        return true;
-    }
     match command {
         MetadataCommand::ChangeAccess { grant, revoke } => {
             grant.iter().chain(revoke).any(|rule| rule.acl().is_some())
@@ -365,7 +352,7 @@ fn uses_kafka_security(command: &MetadataCommand) -> bool {
             user.name.is_only_for_users()
         }
         MetadataCommand::RemoveKey { name } => name.is_only_for_users(),
-        _ => false,
+        _ => nested(command).iter().any(uses_kafka_security),
     }
 }
 
