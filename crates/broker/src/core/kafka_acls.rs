@@ -27,7 +27,7 @@ pub(crate) fn decide(
     target: AclTarget<'_>,
 ) -> AclDecision {
     // A node that starts may have earlier ACLs, and clients do not retry after a refusal.
-    if node.may_everything(caller) || !node.has_current_rules() {
+    if !are_used(node) || node.may_everything(caller) || !node.has_current_rules() {
         return AclDecision::LeftToRules;
     }
     let state = node.state();
@@ -42,9 +42,7 @@ pub(crate) fn decide(
     };
     match verdict {
         AclVerdict::Allowed(_) => AclDecision::Allowed,
-        AclVerdict::NoMatch if !are_used(node) || rules.mention_natively(caller) => {
-            AclDecision::LeftToRules
-        }
+        AclVerdict::NoMatch if rules.mention_natively(caller) => AclDecision::LeftToRules,
         AclVerdict::NoMatch | AclVerdict::Denied(_) => AclDecision::Refused,
     }
 }

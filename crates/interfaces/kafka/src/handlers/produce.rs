@@ -8,9 +8,9 @@ use flotilla_client::{
     ApiError, ClientError, ErrorCode, ErrorReason, Offset, PartitionIndex, Timestamp, TopicName,
 };
 use flotilla_ingress::told_errors;
-use flotilla_local::AclTarget;
 use flotilla_local::{
-    Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender, PendingAppend,
+    AclTarget, Append, AppendOrder, AppendReceipt, AppendReply, AppendTransaction, Appender,
+    PendingAppend,
 };
 use flotilla_types::kafka_acl::{AclOperation, AclPurpose};
 use tokio::time::Instant;
