@@ -12,6 +12,14 @@ pub(crate) struct KeyValue {
     pub(crate) value: String,
 }
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum KeyValueError {
+    #[error("the key is empty")]
+    EmptyKey,
+    #[error("expected KEY=VALUE")]
+    NoValue,
+}
+
 /// Records per second, above zero.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Rate(f64);
@@ -27,14 +35,14 @@ pub(crate) fn parse_group(text: &str) -> Result<GroupId, NameError> {
     GroupId::parse(&id_of(text))
 }
 
-pub(crate) fn parse_key_value(text: &str) -> Result<KeyValue, String> {
+pub(crate) fn parse_key_value(text: &str) -> Result<KeyValue, KeyValueError> {
     match text.split_once('=') {
-        Some(("", _)) => Err("the key is empty".to_owned()),
+        Some(("", _)) => Err(KeyValueError::EmptyKey),
         Some((key, value)) => Ok(KeyValue {
             key: key.to_owned(),
             value: value.to_owned(),
         }),
-        None => Err("expected KEY=VALUE".to_owned()),
+        None => Err(KeyValueError::NoValue),
     }
 }
 

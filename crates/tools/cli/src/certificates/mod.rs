@@ -149,9 +149,12 @@ fn failed(error: DevAuthorityError) -> CommandError {
     CommandError::file(ErrorChain(&error).to_string())
 }
 
-pub(crate) fn parse_domain(text: &str) -> Result<NodeDomain, String> {
-    let domain = NodeDomain::new(text);
-    domain.ok_or_else(|| "expected lower case letters, digits, dots and hyphens".to_owned())
+#[derive(Debug, thiserror::Error)]
+#[error("expected lower case letters, digits, dots and hyphens")]
+pub(crate) struct InvalidDomain;
+
+pub(crate) fn parse_domain(text: &str) -> Result<NodeDomain, InvalidDomain> {
+    NodeDomain::new(text).ok_or(InvalidDomain)
 }
 
 /// The name becomes part of a file name.

@@ -193,8 +193,13 @@ fn scalar(value: &str) -> String {
     if is_number || (is_word && value != "null" && value.parse::<f64>().is_err()) {
         value.to_owned()
     } else {
-        quoted(&value.replace("${", "$${"))
+        quoted(&unexpanded(value))
     }
+}
+
+/// Text that looks like a variable stays text when the file is read.
+pub(super) fn unexpanded(text: &str) -> String {
+    text.replace("${", "$${")
 }
 
 fn to_json(exported: &ExportedManifest) -> Value {
@@ -209,7 +214,7 @@ fn to_json(exported: &ExportedManifest) -> Value {
         let replicas = topic.replication_factor;
         entry.extend(replicas.map(|count| ("replication_factor".to_owned(), count.into())));
         let config = topic.config.iter();
-        entry.extend(config.map(|(key, value)| (key.clone(), value.replace("${", "$${").into())));
+        entry.extend(config.map(|(key, value)| (key.clone(), unexpanded(value).into())));
         let schema = topic.schema.as_ref();
         // The schema is written as a string, so that its numbers do not change.
         entry.extend(schema.map(|schema| ("schema".to_owned(), schema.as_str().into())));
@@ -231,7 +236,7 @@ fn subscription_json(subscription: &SubscriptionSpec) -> Value {
     entry.insert("name".to_owned(), subscription.name.as_str().into());
     entry.insert("topic".to_owned(), subscription.topic.as_str().into());
     let config = subscription.config.iter();
-    entry.extend(config.map(|(key, value)| (key.clone(), value.replace("${", "$${").into())));
+    entry.extend(config.map(|(key, value)| (key.clone(), unexpanded(value).into())));
     Value::Object(entry)
 }
 

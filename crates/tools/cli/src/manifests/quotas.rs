@@ -54,7 +54,7 @@ pub(super) fn to_json(quota: &Quota) -> Value {
 
 /// The name of a token can contain what looks like a variable.
 fn unexpanded(quota: &Quota) -> String {
-    quota.principal.replace("${", "$${")
+    super::export::unexpanded(&quota.principal)
 }
 
 fn read_one(mut section: Section, diagnostics: &mut Diagnostics) -> Option<Named<Quota>> {

@@ -11,7 +11,7 @@ use flotilla_state::access::AccessRule;
 use serde_json::Value as Json;
 
 use super::diagnostics::Diagnostics;
-use super::export::quoted;
+use super::export::{quoted, unexpanded};
 use super::node::{Node, Value};
 
 pub(super) fn read(node: &Node, diagnostics: &mut Diagnostics) -> Vec<String> {
@@ -46,9 +46,4 @@ pub(super) fn write_yaml(rules: &[String], text: &mut String) -> std::fmt::Resul
 
 pub(super) fn to_json(rules: &[String]) -> Json {
     rules.iter().map(|rule| unexpanded(rule)).collect()
-}
-
-/// The name of a token can contain what looks like a variable.
-fn unexpanded(rule: &str) -> String {
-    rule.replace("${", "$${")
 }

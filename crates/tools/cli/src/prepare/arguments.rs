@@ -8,7 +8,7 @@ use flotilla_net::NodeDomain;
 use super::host::{Host, Machine};
 use super::settings::{self, INSTALLED};
 use crate::certificates::parse_domain;
-use crate::values::{KeyValue, parse_key_value};
+use crate::values::{KeyValue, KeyValueError, parse_key_value};
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum PrepareCommand {
@@ -79,6 +79,16 @@ pub struct InstallArgs {
     pub(super) unix_group: String,
 }
 
+#[derive(Debug, thiserror::Error)]
+enum SettingError {
+    #[error(transparent)]
+    Malformed(#[from] KeyValueError),
+    #[error("expected a setting with its section, as in log.format=json")]
+    NoSection,
+    #[error("this command chooses {key}, and its other files depend on it")]
+    Reserved { key: String },
+}
+
 impl PrepareArgs {
     pub(super) fn directory(&self) -> &Path {
         self.dir.as_deref().unwrap_or_else(|| Path::new(&self.name))
@@ -95,16 +105,13 @@ fn parse_name(text: &str) -> Result<String, &'static str> {
     Ok(text.to_owned())
 }
 
-fn parse_setting(text: &str) -> Result<KeyValue, String> {
+fn parse_setting(text: &str) -> Result<KeyValue, SettingError> {
     let setting = parse_key_value(text)?;
     if !setting.key.contains('.') {
-        return Err("expected a setting with its section, as in log.format=json".to_owned());
+        return Err(SettingError::NoSection);
     }
     if settings::is_reserved(&setting.key) {
-        return Err(format!(
-            "this command chooses {}, and its other files depend on it",
-            setting.key
-        ));
+        return Err(SettingError::Reserved { key: setting.key });
     }
     Ok(setting)
 }

@@ -86,11 +86,11 @@ pub(super) fn is_key(path: &Path) -> bool {
     name.ends_with(".key") || name.ends_with("-key.pem")
 }
 
-/// The first of `PREFIX1`, `PREFIX2` and so on that does not exist in the directory.
-pub(super) fn unused_path(directory: &Path, prefix: &str) -> PathBuf {
+/// The first of `previous/1`, `previous/2` and so on that does not exist in the directory.
+pub(super) fn path_for_replaced(directory: &Path) -> PathBuf {
     let mut number = 1_u64;
     loop {
-        let path = directory.join(format!("{prefix}{number}"));
+        let path = directory.join(format!("previous/{number}"));
         if !path.exists() {
             return path;
         }

@@ -197,7 +197,7 @@ fn apply(steps: &[Step], target: &Path, group: u32) -> Result<(), CommandError> 
             .and_then(|()| fs::set_permissions(target, Permissions::from_mode(0o755)))
             .map_err(CommandError::cannot_write(target))?;
     }
-    let previous = files::unused_path(&target.join("previous"), "");
+    let previous = files::path_for_replaced(target);
     let mut renames = Vec::new();
     for step in steps.iter().filter(|step| step.writes()) {
         if step.action == Action::Replace {

@@ -28,7 +28,7 @@ pub(super) fn renew(
         staged.directory = Node::directory_in(&staging, node.id);
         staged.write_tls_files(authority, &aliases, &trusted)?;
     }
-    let previous = files::unused_path(&args.directory().join("previous"), "");
+    let previous = files::path_for_replaced(args.directory());
     for node in nodes {
         for name in files::TLS_FILES {
             let text = read_file(&node.directory.join(name))?;
