@@ -42,8 +42,16 @@ pub(super) async fn step(connection: &mut Connection, message: String) -> Result
 }
 
 pub(crate) async fn plain(cluster: &Cluster, password: &str) -> Result<Connection, String> {
+    with_password(cluster, "anyone", password).await
+}
+
+pub(crate) async fn with_password(
+    cluster: &Cluster,
+    user: &str,
+    password: &str,
+) -> Result<Connection, String> {
     let mut connection = begin(cluster, "PLAIN").await;
-    step(&mut connection, format!("\0anyone\0{password}")).await?;
+    step(&mut connection, format!("\0{user}\0{password}")).await?;
     Ok(connection)
 }
 

@@ -12,7 +12,7 @@ use crate::kafka::acls::{
     client_with_certificate, connection_with_certificate, create_orders, delete,
 };
 use crate::kafka::protocol::{Connection, text, topic_name};
-use crate::kafka::security::{begin, guarded_settings, plain, scram, step, write};
+use crate::kafka::security::{guarded_settings, plain, scram, with_password, write};
 use crate::kafka::tools::set_password;
 use crate::security::access::Guarded;
 use crate::support::topics::name;
@@ -58,16 +58,6 @@ async fn create(connection: &mut Connection, acls: &[&str]) -> Vec<i16> {
 
 async fn add(connection: &mut Connection, acls: &[&str]) {
     assert_eq!(create(connection, acls).await, vec![0; acls.len()]);
-}
-
-async fn with_password(
-    cluster: &Cluster,
-    user: &str,
-    password: &str,
-) -> Result<Connection, String> {
-    let mut connection = begin(cluster, "PLAIN").await;
-    step(&mut connection, format!("\0{user}\0{password}")).await?;
-    Ok(connection)
 }
 
 async fn add_partition(connection: &mut Connection) -> i16 {
