@@ -46,6 +46,8 @@ pub(crate) fn run(args: &ServerArgs, format: OutputFormat) -> ServerExit {
     let exit = match ended {
         Ok(()) => ServerExit::Stopped,
         Err(error) => {
+            // Supervisors show the last line, and the threads of a failed storage are still running.
+            log.reserve_for_this_thread();
             tracing::error!(
                 reason = format!("{error:#}"),
                 "the node stops because of an error"

@@ -1,8 +1,9 @@
 //! Writes the log on a thread of its own. If the reader of stderr is stuck, lines are dropped and counted, and the node goes on.
 
 use std::io::{self, Write};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::thread::ThreadId;
 use std::time::Duration;
 
 use flotilla_types::Defect;
@@ -20,6 +21,7 @@ static DROPPED_LINES: AtomicU64 = AtomicU64::new(0);
 pub(crate) struct LogQueue {
     state: Mutex<State>,
     changed: Condvar,
+    only_writer: OnceLock<ThreadId>,
 }
 
 #[derive(Default)]
@@ -42,6 +44,11 @@ impl LogQueue {
         let thread = std::thread::Builder::new().name("log".to_owned());
         thread.spawn(move || writer.write_lines(output))?;
         Ok(queue)
+    }
+
+    /// Ignores the lines of other threads from now on, so that the next line of this one is the last in the log.
+    pub(crate) fn reserve_for_this_thread(&self) {
+        self.only_writer.get_or_init(|| std::thread::current().id());
     }
 
     /// Waits a moment until all lines are written.
@@ -86,6 +93,13 @@ impl Write for &LogQueue {
             return io::stderr().write(line);
         }
         let mut state = self.state.lock();
+        if self
+            .only_writer
+            .get()
+            .is_some_and(|only| *only != std::thread::current().id())
+        {
+            return Ok(line.len());
+        }
         if state.queued.len() < QUEUED_BYTES_MAX {
             state.queued.extend_from_slice(line);
             self.changed.notify_all();
@@ -106,6 +120,19 @@ mod tests {
     use std::io::{BufRead, BufReader};
 
     use super::*;
+
+    #[test]
+    fn reserved_log_ignores_other_threads() {
+        let (reader, writer) = io::pipe().unwrap();
+        let queue = LogQueue::start(writer).unwrap();
+        queue.reserve_for_this_thread();
+        std::thread::scope(|scope| {
+            scope.spawn(|| (&*queue).write_all(b"late\n").unwrap());
+        });
+        (&*queue).write_all(b"reason\n").unwrap();
+        let first = BufReader::new(reader).lines().next().unwrap();
+        assert_eq!(first.unwrap(), "reason");
+    }
 
     #[test]
     fn stuck_reader_loses_only_counted_lines() {
