@@ -26,6 +26,26 @@ pub async fn until<T>(what: &str, timeout: Duration, mut ask: impl AsyncFnMut() 
     }
 }
 
+/// Waits until no work remains. How long a backlog takes depends on the machine, so only a stall fails.
+///
+/// # Panics
+///
+/// If the result of `remaining` does not decrease for `stall_timeout`.
+pub async fn until_none_remain(
+    what: &str,
+    stall_timeout: Duration,
+    mut remaining: impl AsyncFnMut() -> usize,
+) {
+    let mut least = remaining().await;
+    while least > 0 {
+        let what = format!("{what}: {least} remain");
+        least = until(&what, stall_timeout, async || {
+            Some(remaining().await).filter(|count| *count < least)
+        })
+        .await;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

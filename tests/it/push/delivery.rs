@@ -15,7 +15,7 @@ use flotilla_client::{
     TopicName, Until, WorkName,
 };
 use flotilla_harness::cluster::{Cluster, ClusterOptions};
-use flotilla_harness::condition::until;
+use flotilla_harness::condition::{until, until_none_remain};
 use flotilla_harness::endpoint::{Endpoint, Received, Reply};
 use flotilla_harness::phase::phase;
 
@@ -219,10 +219,11 @@ async fn a_message_arrives_or_is_kept_as_a_dead_letter_and_redriven() {
     let records = records.map(|value| ProducerRecord::new(topic.clone(), value.clone()));
     publish(&client, records.collect()).await;
     let dead_letters = name("billing_errors");
-    let letters = until("all are dead letters", TIMEOUT, async || {
-        let letters = read(&client, &dead_letters).await;
+    let mut letters = Vec::new();
+    until_none_remain("all are dead letters", TIMEOUT, async || {
+        letters = read(&client, &dead_letters).await;
         let kept: BTreeSet<_> = letters.iter().map(text).collect();
-        (kept == bad).then_some(letters)
+        kept.symmetric_difference(&bad).count()
     })
     .await;
     // A takeover repeats attempts, and a connection can fail. But no message is given up early.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_client::admin::{SubscriptionPhase, SubscriptionState};
 use flotilla_client::{Client, PartitionIndex, ProducerRecord, Publication, TopicName};
-use flotilla_harness::condition::until;
+use flotilla_harness::condition::{until, until_none_remain};
 use flotilla_harness::endpoint::{Endpoint, Reply};
 use flotilla_harness::phase::phase;
 
@@ -38,6 +38,13 @@ async fn publish_numbers(
     acknowledged
 }
 
+async fn wait_for_accepted(endpoint: &Endpoint, count: usize) {
+    until_none_remain("the messages arrive", TIMEOUT, async || {
+        count.saturating_sub(endpoint.accepted().len())
+    })
+    .await;
+}
+
 /// Goal: an endpoint responds alternately with 200, 500 and 429 while messages are published, and the delivering node
 /// is killed. Every acknowledged message is at the endpoint or in the dead-letter topic, and the next node goes on
 /// where the first one has stopped.
@@ -67,10 +74,7 @@ async fn no_message_is_lost_when_the_delivering_node_is_killed() {
     phase("publish, and kill the node that delivers");
     let publishing = tokio::spawn(publish_numbers(client.clone(), topic.clone(), 0..COUNT));
     let half = COUNT as usize / 3;
-    until("a part has arrived", TIMEOUT, async || {
-        (endpoint.accepted().len() >= half).then_some(())
-    })
-    .await;
+    wait_for_accepted(&endpoint, half).await;
     let killed = delivering_node(&client, "billing").await;
     cluster.node_mut(killed).kill();
     let before = endpoint.accepted().len();
@@ -82,12 +86,19 @@ async fn no_message_is_lost_when_the_delivering_node_is_killed() {
 
     phase("every message is somewhere");
     let dead_letters = name("billing_errors");
-    let letters = until("all are accounted for", TIMEOUT, async || {
-        let letters = read(&client, &dead_letters).await;
-        let letters: BTreeSet<_> = letters.iter().map(text).collect();
+    let mut letters = BTreeSet::new();
+    until_none_remain("all are accounted for", TIMEOUT, async || {
+        letters = read(&client, &dead_letters)
+            .await
+            .iter()
+            .map(text)
+            .collect();
         let accepted = endpoint.accepted();
         let is_known = |number: &String| accepted.contains_key(number) || letters.contains(number);
-        acknowledged.iter().all(is_known).then_some(letters)
+        acknowledged
+            .iter()
+            .filter(|number| !is_known(number))
+            .count()
     })
     .await;
     let accepted = endpoint.accepted();
@@ -162,10 +173,7 @@ async fn order_is_kept_through_retries_and_a_takeover() {
     let others = others.map(|number| record(1 + number % 2, number));
     publish(&client, others.collect()).await;
     for endpoint in [&by_partition, &by_key] {
-        until("the others arrive", TIMEOUT, async || {
-            (endpoint.accepted().len() == OTHER_COUNT as usize).then_some(())
-        })
-        .await;
+        wait_for_accepted(endpoint, OTHER_COUNT as usize).await;
     }
 
     phase("it goes on, and the node that delivers is killed");
@@ -180,11 +188,7 @@ async fn order_is_kept_through_retries_and_a_takeover() {
     let killed = delivering_node(&client, "by-partition").await;
     cluster.node_mut(killed).kill();
     for (endpoint, header) in [(&by_partition, "x-kb-partition"), (&by_key, "x-kb-key")] {
-        until("all arrive", TIMEOUT, async || {
-            let count = (STUCK_COUNT + OTHER_COUNT) as usize;
-            (endpoint.accepted().len() == count).then_some(())
-        })
-        .await;
+        wait_for_accepted(endpoint, (STUCK_COUNT + OTHER_COUNT) as usize).await;
         for (group, numbers) in accepted_by(endpoint, header) {
             assert!(numbers.is_sorted(), "{header} {group}: {numbers:?}");
         }
