@@ -105,6 +105,8 @@ pub async fn finish(
         refuse_uncopied(import).await?;
         let topic = import.state.topics.first().ok_or(ImportError::Canceled)?;
         import.target.finish(import.state.restore_id, topic).await?;
+    } else {
+        observer.note("the topics are already visible, so ACLs and quotas are not copied again");
     }
     if import.state.phase != Phase::Finished {
         if let Err(error) = Box::pin(complete(import, observer)).await {
