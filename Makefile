@@ -288,7 +288,7 @@ test-tiers: ## Test the tiers of checks, and that .ci/run compiles all changed f
 # Before any stage of a tier, because sudo cannot ask for a password there.
 .PHONY: test-deps
 test-deps:
-	@.ci/deps curl libfaketime postgresql
+	@.ci/deps curl libfaketime openssl postgresql
 
 .PHONY: test
 test: test-deps build-tests ## Run all tests of the product (WITH_TOOLS=1 adds those of benches/ and jepsen/)

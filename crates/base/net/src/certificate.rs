@@ -16,13 +16,17 @@ use crate::admission::Admission;
 use crate::connection::ConnectionHandle;
 use crate::distinguished_name;
 
+/// Precedes the subject in the name of a certificate that has no other name. It has a space, so such a name is no valid principal
+/// until it is encoded.
+pub const SUBJECT_NAME_PREFIX: &str = "subject ";
+
 /// The names in a certificate. They are trustworthy only if TLS has verified the certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateNames {
     /// The subject's common name (RFC 5280, section 4.1.2.6), if it has exactly one.
     common_name: Option<String>,
-    /// The whole subject, as Kafka writes it.
-    subject: String,
+    /// [`SUBJECT_NAME_PREFIX`] and the whole subject, as Kafka writes it.
+    subject_name: String,
     /// The DNS names among the subject's alternative names (RFC 5280, section 4.2.1.6), in lower case.
     dns_names: Vec<String>,
     expires_at: Timestamp,
@@ -60,9 +64,10 @@ impl CertificateNames {
             GeneralName::DNSName(name) => Some(name.to_ascii_lowercase()),
             _ => None,
         });
+        let subject = distinguished_name::write(certificate.subject())?;
         Some(Self {
             common_name: common_name.map(str::to_owned),
-            subject: distinguished_name::write(certificate.subject())?,
+            subject_name: format!("{SUBJECT_NAME_PREFIX}{subject}"),
             dns_names: dns_names.collect(),
             expires_at: Timestamp::from_millis(
                 certificate
@@ -78,6 +83,10 @@ impl CertificateNames {
     pub fn principal(&self) -> Option<&str> {
         let common_name = self.common_name.as_deref().filter(|name| !name.is_empty());
         common_name.or_else(|| self.dns_names.first().map(String::as_str))
+    }
+
+    fn subject(&self) -> &str {
+        &self.subject_name[SUBJECT_NAME_PREFIX.len()..]
     }
 
     /// When the certificate expires. TLS checks this only when a connection is opened.
@@ -191,8 +200,9 @@ impl RemoteCertificate {
     /// The certificate as credentials, if the other end has sent one.
     pub fn identity(&self) -> Option<CertificateIdentity<'_>> {
         let names = self.names()?;
+        let by_subject = (!names.subject().is_empty()).then_some(names.subject_name.as_str());
         Some(CertificateIdentity {
-            name: names.principal(),
+            name: names.principal().or(by_subject),
             expires_at: names.expires_at(),
         })
     }
@@ -201,7 +211,7 @@ impl RemoteCertificate {
     pub fn add_subject(&self, caller: Principal) -> Principal {
         match self.names() {
             Some(names) if caller.kind() == PrincipalKind::Certificate => {
-                caller.with_facts([], [(SUBJECT_CLAIM.to_owned(), names.subject.clone())])
+                caller.with_facts([], [(SUBJECT_CLAIM.to_owned(), names.subject().to_owned())])
             }
             _ => caller,
         }
@@ -215,7 +225,7 @@ mod tests {
     fn named(names: &[&str]) -> CertificateNames {
         CertificateNames {
             common_name: None,
-            subject: String::new(),
+            subject_name: SUBJECT_NAME_PREFIX.to_owned(),
             dns_names: names.iter().map(|name| (*name).to_owned()).collect(),
             expires_at: Timestamp::from_millis(0),
         }

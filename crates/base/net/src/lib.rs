@@ -39,7 +39,7 @@ mod wake_gate;
 
 pub use admission::Admission;
 pub use authority::{DevAuthority, DevAuthorityError, IssuedFor};
-pub use certificate::{CertificateNames, NodeDomain, RemoteCertificate};
+pub use certificate::{CertificateNames, NodeDomain, RemoteCertificate, SUBJECT_NAME_PREFIX};
 pub use client_verifier::is_refused_certificate;
 pub use conditions::{Condition, Conditions};
 pub use connection::{ConnectionHandle, PortFullError, Role};

@@ -106,11 +106,7 @@ fn examine_subjects_without_name(findings: &mut Findings, texts: &[String]) {
         let name = rule.principal.strip_prefix("certificate:");
         let subject =
             name.and_then(|name| kafka_user::from_rule_principal(PrincipalKind::Certificate, name));
-        let subject = subject.or_else(|| {
-            rule.principal
-                .strip_prefix("User:")
-                .map(kafka_user::percent_decode)
-        });
+
         subject.is_some_and(|subject| {
             kafka_user::is_distinguished_name(&subject)
                 && kafka_user::common_names(&subject).count() != 1
@@ -123,7 +119,7 @@ fn examine_subjects_without_name(findings: &mut Findings, texts: &[String]) {
     if let Some(listed) = first_of(rules.iter()) {
         let problem = format!(
             "these rules name a subject with no common name or with several, and such a certificate authenticates only if it \
-             has a DNS name: {listed}"
+             has a DNS name, or with auth.kafka_acls: {listed}"
         );
         findings
             .add(Severity::Note, "certificate-needs-dns-name", problem)

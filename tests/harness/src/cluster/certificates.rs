@@ -40,6 +40,25 @@ impl Certificates {
         assert_eq!(made.code, Some(0), "{}", made.stderr);
     }
 
+    /// Adds the client `name`, with a subject in the notation of OpenSSL and without a DNS name.
+    ///
+    /// # Panics
+    ///
+    /// If OpenSSL fails.
+    pub fn add_client_with_subject(&self, name: &str, subject: &str) {
+        let made = std::process::Command::new("openssl")
+            .current_dir(&self.directory)
+            .args(["req", "-x509", "-noenc", "-subj", subject])
+            .args(["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"])
+            .args(["-CA", "ca.pem", "-CAkey", "ca-key.pem"])
+            .args(["-addext", "basicConstraints=CA:FALSE"])
+            .args(["-out", &format!("client-{name}.pem")])
+            .args(["-keyout", &format!("client-{name}-key.pem")])
+            .output()
+            .expect("OpenSSL is installed");
+        assert!(made.status.success(), "{made:?}");
+    }
+
     /// TLS settings for a client that uses the certificate of this name, or no certificate.
     ///
     /// # Panics

@@ -7,6 +7,7 @@ use flotilla_identity::{
     ApiKey, ApiKeyError, ApiKeyId, Finding, Issuers, IssuersError, ScramKey, ScramMechanism,
     ScramVerifier, TokenRefused, VerifiedToken,
 };
+use flotilla_net::SUBJECT_NAME_PREFIX;
 use flotilla_protocol::ApiError;
 use flotilla_state::access::{AccessKey, KeyHash};
 use flotilla_state::metadata::MetadataState;
@@ -258,6 +259,7 @@ fn principal_of_certificate(
     };
     let name = certificate
         .name
+        .filter(|name| config.kafka_acls || !name.starts_with(SUBJECT_NAME_PREFIX))
         .ok_or_else(|| unfit("it has neither a common name in its subject nor a DNS name"))?;
     let named = if config.kafka_acls && name.contains(' ') {
         Principal::named(PrincipalKind::Certificate, &percent_encode(name))

@@ -12,6 +12,9 @@ use flotilla_types::{Principal, kafka_user};
 use crate::finding::{Finding, Level};
 use crate::source;
 
+/// A certificate without another name is named after its subject. This leaves room for a prefix in the name of its principal.
+const SUBJECT_AS_NAME_BYTES_MAX: usize = 240;
+
 #[derive(Debug, Default)]
 pub(crate) struct AclPlan {
     /// The denials come first, so that no allowance is ever without them.
@@ -93,7 +96,6 @@ impl AclPlan {
         principals
     }
 
-    /// A certificate authenticates with its only common name, or else with a DNS name, which its subject does not show.
     fn check_subjects(&mut self) {
         let users: BTreeSet<_> = self.acls.iter().filter_map(Acl::user).collect();
         for user in users {
@@ -103,8 +105,9 @@ impl AclPlan {
                 )
             } else if kafka_user::is_distinguished_name(user)
                 && kafka_user::common_names(user).count() != 1
+                && kafka_user::percent_encode(user).len() > SUBJECT_AS_NAME_BYTES_MAX
             {
-                "a certificate with no common name or with several authenticates here only if it has a DNS name".to_owned()
+                "its subject is too long to serve as a name, so its certificate needs a DNS name or exactly one common name".to_owned()
             } else {
                 continue;
             };
@@ -184,10 +187,11 @@ mod tests {
 
     #[test]
     fn certificate_that_may_be_locked_out_is_reported() {
-        let acls = [
-            "User:CN=svc,CN=Users,DC=shop Read Topic:a",
-            "User:CN=svc,DC=shop Read Topic:a",
-        ];
+        let long = format!(
+            "User:OU={} Read Topic:a",
+            "a".repeat(SUBJECT_AS_NAME_BYTES_MAX)
+        );
+        let acls = ["User:CN=svc,CN=Users,DC=shop Read Topic:a", long.as_str()];
         let plan = plan(&acls.map(listed), &BTreeSet::new());
         assert_eq!(plan.acls.len(), 2);
         assert_eq!(plan.findings.len(), 1);
