@@ -116,6 +116,25 @@ async fn each_operation_allows_its_own_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn settings_need_their_own_operation_on_other_interfaces() {
+    let (guarded, mut ops) = start(&[KAFKA_ACLS]).await;
+    let key = create_key(&guarded, "billing").await;
+    let admin = guarded.client(&key).await.unwrap().admin();
+    for (operation, sees_settings) in [("Write", false), ("DescribeConfigs", true)] {
+        add(
+            &mut ops,
+            &[&format!("User:billing {operation} Topic:orders")],
+        )
+        .await;
+        let topic = admin.describe_topic(&name("orders")).await.unwrap();
+        assert!(topic.config.contains_key("max_record_bytes"));
+        assert_eq!(topic.config.contains_key("retention_ms"), sees_settings);
+        let exported = admin.export_manifest().await.unwrap();
+        assert_eq!(exported.manifest.topics.len(), usize::from(sees_settings));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn denial_for_a_host_holds_on_every_interface() {
     let (guarded, mut ops) = start(&[KAFKA_ACLS]).await;
     let key = create_key(&guarded, "billing").await;
@@ -226,6 +245,15 @@ async fn certificate_has_the_acls_of_its_subject() {
         add(ops, &[acl]).await;
         assert_eq!(write(billing).await, expected, "after {acl}");
     }
+
+    phase("a subject with two common names, as from Active Directory");
+    cluster
+        .certificates()
+        .add_client_with_subject("app", "/DC=shop/CN=ops/CN=app");
+    let app = &mut connection_with_certificate(&cluster, "app").await;
+    assert_eq!(write(app).await, TOPIC_AUTHORIZATION_FAILED);
+    add(ops, &["User:CN=app,CN=ops,DC=shop Write Topic:orders"]).await;
+    assert_eq!(write(app).await, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -30,6 +30,7 @@ pub(crate) mod peers;
 pub(crate) mod quotas;
 pub(crate) mod replication;
 pub(crate) mod router;
+mod settings_access;
 pub(crate) mod standing;
 pub(crate) mod status_layer;
 pub(crate) mod takeover;

@@ -73,7 +73,7 @@ impl LocalCall for internal::ListGroupSettingsRequest {
             Some(group) => vec![GroupId::parse(group)?],
             None => state.group_settings().keys().cloned().collect(),
         };
-        groups.retain(|group| node.sees(&origin, Resource::Group(group.as_str())));
+        groups.retain(|group| node.sees_settings(&origin, Resource::Group(group.as_str())));
         let groups = groups.iter().map(|group| internal::ConfiguredGroup {
             group_id: group.to_string(),
             settings: effective_settings(&state, group),

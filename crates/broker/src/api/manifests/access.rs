@@ -15,7 +15,7 @@ use crate::core::origin::Origin;
 pub(super) fn retain_visible(node: &Node, origin: &Origin, manifest: &mut v1::Manifest) -> bool {
     let mut is_partial = false;
     let mut keeps = |resource: Resource<'_>| {
-        let sees = node.sees(origin, resource);
+        let sees = node.sees_settings(origin, resource);
         is_partial |= !sees;
         sees
     };
@@ -46,7 +46,7 @@ pub(super) fn allow_names(
     }
     for topic in &manifest.topics {
         if TopicName::parse(&topic.name).is_ok() {
-            describe(Resource::Topic(&topic.name))?;
+            node.allow_reading_settings(origin, Resource::Topic(&topic.name))?;
         }
     }
     let state = node.state();
@@ -58,7 +58,7 @@ pub(super) fn allow_names(
         let Ok(name) = WorkName::parse(&one.name) else {
             continue;
         };
-        describe(resource_of(WorkKind::Subscription, &one.name))?;
+        node.allow_reading_settings(origin, resource_of(WorkKind::Subscription, &one.name))?;
         // An existing subscription shows its topic anyway.
         if state.work().get(&work_id(name)).is_none() && TopicName::parse(&one.topic).is_ok() {
             describe(Resource::Topic(&one.topic))?;

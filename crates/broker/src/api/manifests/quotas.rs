@@ -87,7 +87,7 @@ impl ManifestService {
         if has_changes && !dry_run {
             node.allow(origin, AccessAction::Alter, Resource::Access)?;
         } else if wanted.quotas.is_some() {
-            node.allow(origin, AccessAction::Describe, Resource::Access)?;
+            node.allow_reading_settings(origin, Resource::Access)?;
         }
         if has_changes {
             node.require_level(QuotaTable::LEVEL, "quotas").await?;
@@ -117,7 +117,7 @@ pub(super) fn export(
     origin: &Origin,
     state: &MetadataState,
 ) -> Option<v1::QuotaSpecs> {
-    let is_shown = !state.quotas().is_empty() && node.sees(origin, Resource::Access);
+    let is_shown = !state.quotas().is_empty() && node.sees_settings(origin, Resource::Access);
     let quotas = state.quotas().iter();
     let quotas = quotas.map(|(subject, limits)| write_quota(node, subject, limits));
     is_shown.then(|| v1::QuotaSpecs {

@@ -67,7 +67,7 @@ impl LocalCall for v1::ListQuotasRequest {
         let node = &service.node;
         majority::catch_up_to_read(node, &origin).await?;
         let (state, own) = (node.state(), QuotaSubject::all_of(origin.caller()));
-        let sees_all = node.sees(&origin, Resource::Access);
+        let sees_all = node.sees_settings(&origin, Resource::Access);
         let seen = state.quotas().iter();
         let seen = seen.filter(|(subject, _)| sees_all || own.contains(subject));
         let quotas = seen.map(|(subject, limits)| write_quota(node, subject, limits));

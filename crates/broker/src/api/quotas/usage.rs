@@ -3,7 +3,7 @@
 use flotilla_config::{QuotaKind, QuotaLimits, QuotaSubject};
 use flotilla_protocol::internal::v1::ReportUsageRequest;
 use flotilla_protocol::{ApiError, v1};
-use flotilla_state::access::{AccessAction, Resource};
+use flotilla_state::access::Resource;
 use flotilla_types::Principal;
 
 use super::QuotaService;
@@ -48,7 +48,7 @@ impl LocalCall for v1::DescribeQuotaUsageRequest {
         let named = self.principal.as_deref().map(read_principal).transpose()?;
         let other = named.filter(|named| !is_same(named, &caller));
         if other.is_some() {
-            node.allow(&origin, AccessAction::Describe, Resource::Access)?;
+            node.allow_reading_settings(&origin, Resource::Access)?;
         }
         let _turn = match is_exempt(node, &caller) {
             true => None,

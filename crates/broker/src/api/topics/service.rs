@@ -274,7 +274,14 @@ impl LocalCall for v1::DescribeTopicsRequest {
         let topics = found.into_iter().map(|(name, found)| {
             let result = match found {
                 Ok(topic) => {
-                    Description::Topic(service.message(&topic, state.topic_defaults(), &leaders))
+                    let mut message = service.message(&topic, state.topic_defaults(), &leaders);
+                    if service
+                        .node
+                        .hides_settings(&origin, Resource::Topic(topic.name.as_str()))
+                    {
+                        retain_record_settings(&mut message, &topic);
+                    }
+                    Description::Topic(message)
                 }
                 Err(error) => Description::Error(error.into()),
             };
@@ -287,6 +294,14 @@ impl LocalCall for v1::DescribeTopicsRequest {
             topics: topics.collect(),
         })
     }
+}
+
+/// Keeps only the settings that clients need to write and decode records.
+fn retain_record_settings(message: &mut v1::Topic, topic: &Topic) {
+    let subjects = BTreeMap::from_iter(topic.subjects.entries());
+    let is_needed = |key: &String| key == "max_record_bytes" || subjects.contains_key(key);
+    message.config.retain(|key, _| is_needed(key));
+    message.explicit_keys.retain(is_needed);
 }
 
 impl Call for v1::ListTopicsRequest {

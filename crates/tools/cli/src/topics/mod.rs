@@ -216,6 +216,12 @@ async fn describe(
     let logs = Some((&cluster.partitions[..], &compactions[..], &archives));
     render::topics(&found, logs, format, output)?;
     output.flush()?;
+    if found
+        .iter()
+        .any(|topic| !topic.config.contains_key("retention_ms"))
+    {
+        output.note("some settings are not shown: they need an ACL that allows DescribeConfigs");
+    }
     note_blocking(admin, |topic| args.names.contains(topic), None, output).await;
     for error in &errors {
         output.report(error, format);
