@@ -251,3 +251,32 @@ async fn restore_brings_the_schemas_that_the_records_name() {
         .await;
     assert_has(&restored.stderr, "decoded with another schema: shop.Id");
 }
+
+/// Goal: numbers that begin like the id of a schema do not stop a restore, even if the cluster has another schema with this id.
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_accepts_numbers_that_begin_like_a_taken_id() {
+    let (old, used) = tokio::join!(Shell::start(), Shell::start());
+    let schema = |name: &str| format!(r#"{{"type":"record","name":"{name}","fields":[]}}"#);
+    old.register("shop.Id", &schema("Id")).await;
+    used.register("own", &schema("Own")).await;
+    let client = old.cluster.client().await;
+    let number = 20_000_000_u64.to_be_bytes().to_vec();
+    assert_eq!(number[..5], framed(1, 0)[..5]);
+    for format in [1, 2] {
+        let topic = format!("counts-{format}");
+        let backup = old.path(&topic);
+        old.ends(&format!("topic create {topic}"), 0).await;
+        let record = ProducerRecord::new(name(&topic), number.clone()).key(number.clone());
+        publish(&client, record).await.unwrap();
+        old.ends(&format!("backup {backup} --format {format}"), 0)
+            .await;
+
+        let restored = used
+            .ends(&format!("restore {backup} --topic {topic}"), 0)
+            .await;
+        assert_has(&restored.stderr, "warning: schema 1 conflicts");
+        let read = format!("consume {topic} --count 1 --from start -o json");
+        assert_has(&used.ends(&read, 0).await.stdout, r#""offset":0"#);
+        used.ends("subject show shop.Id", 4).await;
+    }
+}

@@ -12,10 +12,11 @@ use flotilla_archive::{
 use flotilla_client::internal::backups::{
     Backups, BeginRestoreResponse, LoadCoordinatorRequest, LoadPartitionRequest,
 };
+use flotilla_client::{ClientError, ErrorReason};
 use futures::future::BoxFuture;
 use tokio::time::sleep;
 
-use super::named_schemas::SearchedSchemas;
+use super::named_schemas::{NamedSchema, SearchedSchemas};
 use super::progress::Progress;
 use super::selection::Chosen;
 use crate::error::CommandError;
@@ -29,7 +30,7 @@ pub(super) struct Target<'a> {
     pub(super) begun: BeginRestoreResponse,
     absent_schemas: Arc<SearchedSchemas>,
     /// Those of them that the cluster has been told of.
-    reported_schemas: tokio::sync::Mutex<BTreeSet<u32>>,
+    reported_schemas: tokio::sync::Mutex<BTreeSet<NamedSchema>>,
 }
 
 /// Without a target, it only verifies.
@@ -93,14 +94,21 @@ impl flotilla_archive::Target for Loader<'_, '_> {
                 return Ok(0);
             };
             let operation = format!("restore partition {}/{}", topic.name, request.partition);
-            request.schema_ids = target.unreported_schemas(&request).await;
+            let named = target.unreported_schemas(&request).await;
+            for schema in &named {
+                if !schema.may_be_plain {
+                    request.schema_ids.push(schema.id);
+                    continue;
+                }
+                let added = target.try_add_schema(&request, schema.id).await;
+                let is_added = added.map_err(CommandError::cluster(operation.clone()))?;
+                if !is_added && let Ok(mut progress) = self.progress.lock() {
+                    progress.output.note(schema.conflict_warning());
+                }
+            }
             let response = target.backups.call(&request).await;
             let response = response.map_err(CommandError::cluster(operation))?;
-            target
-                .reported_schemas
-                .lock()
-                .await
-                .extend(request.schema_ids);
+            target.reported_schemas.lock().await.extend(named);
             Ok(response.end_offset)
         })
     }
@@ -143,7 +151,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    async fn unreported_schemas(&self, request: &LoadPartitionRequest) -> Vec<u32> {
+    async fn unreported_schemas(&self, request: &LoadPartitionRequest) -> Vec<NamedSchema> {
         if self.absent_schemas.is_empty() || request.batches.is_empty() {
             return Vec::new();
         }
@@ -159,6 +167,25 @@ impl<'a> Target<'a> {
             .difference(&*self.reported_schemas.lock().await)
             .copied()
             .collect()
+    }
+
+    /// Adds a schema to the restore with a call that has no records. Returns false if the registry refuses it.
+    async fn try_add_schema(
+        &self,
+        load: &LoadPartitionRequest,
+        id: u32,
+    ) -> Result<bool, ClientError> {
+        let request = LoadPartitionRequest {
+            hidden_topic: load.hidden_topic.clone(),
+            partition: load.partition,
+            schema_ids: vec![id],
+            ..Default::default()
+        };
+        match self.backups.call(&request).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.reason() == Some(ErrorReason::NotPermittedForSubject) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// Whether the records of a topic stay in the archive of the cluster.

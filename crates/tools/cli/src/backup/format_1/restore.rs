@@ -14,7 +14,7 @@ use super::record_file::RecordReader;
 use super::{blocking, defaults, subjects};
 use crate::Exit;
 use crate::backup::arguments::RestoreArgs;
-use crate::backup::named_schemas::SearchedSchemas;
+use crate::backup::named_schemas::{NamedSchema, SearchedSchemas};
 use crate::backup::progress::Progress;
 use crate::backup::selection::skip_existing;
 use crate::context::Context;
@@ -36,7 +36,7 @@ const WITHOUT_SUBJECTS: &str = "warning: no subjects are restored, so records wi
 /// What happens to the records that are read.
 enum Destination<'a> {
     /// Collects the ids that they name.
-    Search(&'a SearchedSchemas, &'a mut BTreeSet<u32>),
+    Search(&'a SearchedSchemas, &'a mut BTreeSet<NamedSchema>),
     Writer(&'a mut TopicWriter),
 }
 
@@ -99,14 +99,16 @@ pub(crate) async fn run(
     };
     let mut progress = Progress::new(progress.output);
     progress.gaps = gaps;
-    if !args.topics.is_empty() {
-        subjects::retain_needed(&mut subject_versions, &topics, &ids);
-    }
     if args.without_subjects {
         progress.output.note(WITHOUT_SUBJECTS);
         topics.iter_mut().for_each(leave_out_subjects);
-    } else {
+    } else if args.topics.is_empty() {
         subjects::restore(&client, &subject_versions).await?;
+    } else {
+        let warnings = subjects::restore_needed(&client, &subject_versions, &topics, &ids).await?;
+        for warning in warnings {
+            progress.output.note(warning);
+        }
     }
     for topic in &topics {
         restore_topic(&client, directory, args, topic, &mut progress).await?;

@@ -13,10 +13,13 @@ use flotilla_types::SubjectName;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::SavedTopic;
-use crate::backup::named_schemas::SearchedSchemas;
+use crate::backup::named_schemas::{NamedSchema, SearchedSchemas};
 use crate::error::CommandError;
 
-#[derive(Debug, Serialize, Deserialize)]
+const NOT_PERMITTED: &str = "warning: only an administrator can restore the other subjects of the backup, so records with their ids \
+                             may not be decodable, or may be decoded with another schema";
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct SavedVersion {
     subject: String,
     version: u32,
@@ -30,7 +33,7 @@ pub(super) struct SavedVersion {
     metadata: Option<SchemaMetadataBody>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct SavedReference {
     name: String,
     subject: String,
@@ -112,12 +115,43 @@ pub(super) fn searched(versions: &[SavedVersion]) -> SearchedSchemas {
     SearchedSchemas::new(versions.iter().map(|saved| (saved.id, saved.guid.as_str())))
 }
 
-/// Keeps the subjects that belong to the topics, that their settings list, or that have one of the ids, and what those refer to.
-pub(super) fn retain_needed(
-    versions: &mut Vec<SavedVersion>,
+/// Imports the versions that selected topics need besides those of their own two subjects. Returns warnings.
+pub(super) async fn restore_needed(
+    client: &Client,
+    versions: &[SavedVersion],
     topics: &[SavedTopic],
-    ids: &BTreeSet<u32>,
-) {
+    named: &BTreeSet<NamedSchema>,
+) -> Result<BTreeSet<String>, CommandError> {
+    let mut warnings = BTreeSet::new();
+    let certain = named.iter().filter(|schema| !schema.may_be_plain);
+    let ids: Vec<u32> = certain.map(|schema| schema.id).collect();
+    if let Err(error) = restore(client, &needed(versions, topics, &ids)).await {
+        if !has_code(&error, ErrorCode::PermissionDenied) {
+            return Err(error);
+        }
+        warnings.insert(NOT_PERMITTED.to_owned());
+    }
+    for schema in named {
+        if ids.contains(&schema.id) {
+            continue;
+        }
+        let warning = match restore(client, &needed(versions, &[], &[schema.id])).await {
+            Ok(()) => continue,
+            Err(error) if has_code(&error, ErrorCode::PermissionDenied) => NOT_PERMITTED.to_owned(),
+            Err(error) if has_code(&error, ErrorCode::InvalidArgument) => schema.conflict_warning(),
+            Err(error) => return Err(error),
+        };
+        warnings.insert(warning);
+    }
+    Ok(warnings)
+}
+
+fn has_code(error: &CommandError, code: ErrorCode) -> bool {
+    matches!(error, CommandError::Cluster { source, .. } if source.code() == code)
+}
+
+/// The subjects that belong to the topics, that their settings list, or that have one of the ids, and what those refer to.
+fn needed(versions: &[SavedVersion], topics: &[SavedTopic], ids: &[u32]) -> Vec<SavedVersion> {
     let with_ids = versions.iter().filter(|saved| ids.contains(&saved.id));
     let mut subjects: BTreeSet<_> = with_ids.map(|saved| saved.subject.clone()).collect();
     // Invalid settings are refused when the topic gets them.
@@ -134,8 +168,8 @@ pub(super) fn retain_needed(
         owning.is_some_and(|name| topics.iter().any(|topic| topic.name == name.as_str()))
     };
     let mut referenced = BTreeSet::new();
-    versions.reverse();
-    versions.retain(|saved| {
+    let mut needed = Vec::new();
+    for saved in versions.iter().rev() {
         let is_needed = subjects.contains(&saved.subject)
             || belongs(saved)
             || referenced.contains(&(saved.subject.clone(), saved.version));
@@ -146,10 +180,11 @@ pub(super) fn retain_needed(
                     .iter()
                     .map(|target| (target.subject.clone(), target.version)),
             );
+            needed.push(saved.clone());
         }
-        is_needed
-    });
-    versions.reverse();
+    }
+    needed.reverse();
+    needed
 }
 
 /// Imports the versions that the cluster lacks. Only that needs an administrator.
