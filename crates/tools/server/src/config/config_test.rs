@@ -878,6 +878,20 @@ fn container_that_joins_other_machines_needs_its_address() {
 }
 
 #[test]
+fn container_that_opens_only_its_peer_port_joins_with_a_warning() {
+    let loaded = Case::new()
+        .in_container()
+        .set("cluster.join", "192.0.2.1")
+        .set("listen.peer", "192.0.2.4")
+        .load();
+    assert_eq!(loaded.config.addresses.peer, "192.0.2.4:7401");
+    assert!(loaded.config.listen.client.is_loopback());
+    assert!(loaded.config.listen.http.is_loopback());
+    assert_eq!(loaded.config.listen.kafka, None);
+    assert!(loaded.warnings.concat().contains("set advertise.client"));
+}
+
+#[test]
 fn all_interfaces_cannot_be_advertised() {
     for key in ["advertise.client", "advertise.kafka"] {
         let refusal = Case::new().in_container().set(key, "0.0.0.0").refusal();

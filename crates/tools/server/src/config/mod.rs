@@ -97,6 +97,31 @@ pub(crate) fn environment_of_process() -> Vec<(String, String)> {
 
 /// Reads all sources and resolves the settings.
 pub(crate) fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
+    match load_as_given(sources) {
+        Err(error @ ConfigError::NoAddressForOthers { .. }) if sources.is_container => {
+            load_for_peers_only(sources).ok_or(error)
+        }
+        loaded => loaded,
+    }
+}
+
+/// A container whose settings open only its peer port has no address for clients. It can run without the defaults of the image,
+/// so its other ports stay on loopback.
+fn load_for_peers_only(sources: &Sources) -> Option<Loaded> {
+    let plain = Sources {
+        is_container: false,
+        ..sources.clone()
+    };
+    let mut loaded = load_as_given(&plain).ok()?;
+    if loaded.config.listen.peer.is_loopback() {
+        return None;
+    }
+    let warning = "clients on other machines cannot reach this node: set advertise.client";
+    loaded.warnings.push(warning.to_owned());
+    Some(loaded)
+}
+
+fn load_as_given(sources: &Sources) -> Result<Loaded, ConfigError> {
     let mut written = Written::default();
     if sources.is_container {
         container::set_defaults(&mut written)?;
