@@ -357,6 +357,14 @@ class Nodes(unittest.TestCase):
         self.assertEqual(config["storage"]["journal_bytes_max"], 2147483648)
         self.assertEqual(config["log"]["level"], "info")
 
+    def test_only_a_later_image_can_have_unknown_settings(self):
+        settings = "settings: {log.colour: red}\n"
+        for tag in "99.0.0", "v99.1.0-arm64":
+            nodes = render(settings + f"image: {{tag: {tag}}}")["StatefulSet/flotilla"]
+            self.assertIn("--set=log.colour=red", container(nodes)["args"])
+        for tag in "0.2.0", "latest", "1234567", "2027.01.02":
+            self.assertIn("which is no setting", template(settings + f"image: {{tag: {tag}}}").stderr, tag)
+
     def test_other_issuers_restart_the_pods(self):
         before, after = (render(values)["StatefulSet/broker"] for values in (TEAM, TEAM.replace("claim: sub", "claim: email")))
         self.assertNotEqual(before["spec"]["template"], after["spec"]["template"])

@@ -20,6 +20,9 @@
 {{- fail "set kafka.registry instead of listen.registry, so that clients can reach the port" }}
 {{- end }}
 {{- $known := .Files.Get "files/generated/settings.txt" | trim | splitList "\n" }}
+{{- /* A later release has settings that this chart cannot know. Its node checks their names. */}}
+{{- $imageVersion := regexFind "^v?(0|[1-9][0-9]*)(\\.(0|[1-9][0-9]*)){2}" (toString .Values.image.tag) | default "0.0.0" }}
+{{- $isImageNewer := semverCompare (printf ">%s" .Chart.AppVersion) $imageVersion }}
 {{- $derived := include "flotilla.derivedSettings" . | fromJson }}
 {{- range $key, $_ := $given }}
 {{- $contradicts := and (hasKey $derived $key) (ne $key "log.format") (ne (get $derived $key) (get $settings $key)) }}
@@ -27,7 +30,7 @@
 {{- fail (printf "the chart sets %s itself: remove it from settings" $key) }}
 {{- end }}
 {{- /* A node still accepts the former name of the section gateway. */}}
-{{- if not (has (regexReplaceAll "^doors\\." $key "gateway.") $known) }}
+{{- if not (or $isImageNewer (has (regexReplaceAll "^doors\\." $key "gateway.") $known)) }}
 {{- $section := printf "%s." (splitList "." $key | first) }}
 {{- $siblings := list }}
 {{- range $known }}
