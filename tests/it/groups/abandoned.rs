@@ -11,8 +11,13 @@ use flotilla_harness::condition::until;
 use flotilla_harness::phase::phase;
 use flotilla_types::partition_of_key;
 use futures::{StreamExt, stream};
+use kafka_protocol::messages::OffsetCommitRequest;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 
 use super::initial_offsets::wait_for_assignment;
+use crate::kafka::protocol::{self, Connection, text, topic_name};
 use crate::support::faketime::speed_up_clocks;
 use crate::support::topics::{FIRST, create, name, publish_with_ids};
 
@@ -20,9 +25,10 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const COORDINATORS: u32 = 16;
 const COORDINATOR_GROUPS_MAX: usize = 10_000;
 const END: u64 = 2;
+const GROUP_MAX_SIZE_REACHED: i16 = 81;
 
 async fn start(node_count: u64) -> (Cluster, Admin) {
-    let cluster = Cluster::start(node_count).await;
+    let cluster = protocol::start(node_count).await;
     let client = cluster.client().await;
     create(&client, &name("orders"), 1, 1).await;
     let records = (0..END).map(|_| ProducerRecord::new(name("orders"), "order"));
@@ -41,6 +47,20 @@ async fn commit(admin: &Admin, group: &GroupId, offset: u64) -> Result<(), Clien
     let partition = PartitionName::new(name("orders"), FIRST);
     let offsets = [(partition, Offset::new(offset))].into();
     admin.commit_offsets(group, &offsets).await?.remove(0).1
+}
+
+/// Returns the error code.
+async fn commit_over_kafka(cluster: &Cluster, group: &GroupId) -> i16 {
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(topic_name("orders"))
+        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(text(group.as_str()).into())
+        .with_generation_id_or_member_epoch(-1)
+        .with_topics(vec![topic]);
+    let mut connection = Connection::open(&cluster.nodes()[0].kafka_address()).await;
+    let response = connection.ask(7, &request).await;
+    response.topics[0].partitions[0].error_code
 }
 
 /// Leaves a group whose only unread record is in a topic that was created after its member had stopped.
@@ -97,6 +117,10 @@ async fn full_coordinator_evicts_only_groups_without_unread_records() {
     let refusal = commit(&admin, &new, END).await.unwrap_err();
     assert_eq!(refusal.code(), ErrorCode::GroupFull);
     assert!(explains(&refusal.to_string()), "{refusal}");
+    assert_eq!(
+        commit_over_kafka(&cluster, &new).await,
+        GROUP_MAX_SIZE_REACHED
+    );
     until("doctor warns", TIMEOUT, async || {
         let doctor = flotilla(&["doctor", &cluster.bootstrap_argument()], "").await;
         explains(&doctor.stdout).then_some(())

@@ -299,10 +299,6 @@ pub(crate) fn metadata_lags() -> ApiError {
 pub(crate) const TOO_MANY_GROUPS_ADVICE: &str = "delete unused groups, lower broker.group_expiry_ms, or set \
     broker.group_expiry_policy to unconditional, which also lets groups with unread records expire";
 
-pub(crate) fn too_many_groups(group: GroupId) -> ApiError {
-    from_group_rejection(&GroupRejection::CoordinatorFull { group })
-}
-
 pub(crate) fn from_group_rejection(rejection: &GroupRejection) -> ApiError {
     let advice = match rejection {
         GroupRejection::CoordinatorFull { .. } => TOO_MANY_GROUPS_ADVICE,

@@ -120,7 +120,10 @@ pub(super) async fn add_offsets(
     require_accepted(id, response.refusal())?;
     let (code, cause) = match response.group_refusal() {
         Refusal::None => return Ok(()),
-        Refusal::GroupFull => (ErrorCode::GroupFull, "the group has reached a limit"),
+        Refusal::GroupFull => (
+            ErrorCode::GroupFull,
+            "the group has reached a limit, or there are too many groups (see broker.group_expiry_policy)",
+        ),
         Refusal::UnknownMember if !is_member => (
             ErrorCode::GroupNotEmpty,
             "the group has members, and the caller is not one of them",

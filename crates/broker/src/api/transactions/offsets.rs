@@ -6,7 +6,6 @@ use flotilla_protocol::internal::v1 as internal;
 use flotilla_protocol::internal::v1::{Refusal, TransactionRefusal};
 use flotilla_raft::Coordinator;
 use flotilla_state::access::{AccessAction, Resource};
-use flotilla_state::groups::kafka::KafkaRejection;
 use flotilla_state::groups::transactions::{ParticipantCommand, ParticipantStep, StageRejection};
 use flotilla_state::groups::{CoordinatorCommand, CoordinatorOutcome};
 use flotilla_state::transaction::TransactionNumber;
@@ -174,7 +173,7 @@ impl CoordinatorCall for internal::StageOffsetsRequest {
             Err(rejection) => Err(StageRejection::Group(rejection)),
             Ok(step) => {
                 let command = ParticipantCommand {
-                    group: group.clone(),
+                    group,
                     number: TransactionNumber::new(self.number),
                     producer: ProducerId::new(self.producer_id),
                     step,
@@ -185,9 +184,6 @@ impl CoordinatorCall for internal::StageOffsetsRequest {
         Ok(match staged {
             Ok(()) => internal::AddOffsetsResponse::default(),
             Err(StageRejection::Ended) => refused(TransactionRefusal::NotEnlisted),
-            Err(StageRejection::Group(KafkaRejection::CoordinatorFull)) => {
-                return Err(errors::too_many_groups(group));
-            }
             Err(StageRejection::Group(rejection)) => internal::AddOffsetsResponse {
                 refusal: TransactionRefusal::None.into(),
                 group_refusal: refusal_message(rejection).into(),

@@ -17,7 +17,6 @@ use crate::api::groups::membership::{
     leave, propose, refuse_share_group, require_member, wait_for_change,
 };
 use crate::api::sessions::Sessions;
-use crate::core::errors;
 use crate::core::node::Node;
 use crate::core::origin::Origin;
 use crate::limits::GROUP_NAME_BYTES_MAX;
@@ -105,10 +104,6 @@ impl LedGroup<'_> {
             now: self.node.now(),
         };
         match propose(self.coordinator, &command).await? {
-            // Kafka has no such limit, and its code for a full group would mislead.
-            CoordinatorOutcome::Kafka(Err(KafkaRejection::CoordinatorFull)) => {
-                Err(errors::too_many_groups(self.id.clone()).into())
-            }
             CoordinatorOutcome::Kafka(applied) => Ok(applied?),
             outcome => unreachable!(
                 "invariant: the outcome is of the kind of its command, not {outcome:?}"

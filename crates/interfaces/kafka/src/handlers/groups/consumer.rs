@@ -136,7 +136,9 @@ fn with_message(error: KafkaError) -> ResponseError {
         KafkaError::UNRELEASED_INSTANCE_ID => {
             "another member uses this group.instance.id: stop it first"
         }
-        KafkaError::GROUP_MAX_SIZE_REACHED => "the group has the maximum number of members",
+        KafkaError::GROUP_MAX_SIZE_REACHED => {
+            "the group has too many members, or there are too many groups: see `flotilla doctor` and broker.group_expiry_policy"
+        }
         KafkaError::INVALID_REGULAR_EXPRESSION => {
             "the pattern is not a valid regular expression, or is too complex"
         }
