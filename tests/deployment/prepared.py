@@ -41,8 +41,8 @@ class PreparedFiles(Certificates):
         """A node gets its new files with `install`."""
         self._run_prepare("--renew", *options)
 
-    def install(self, number: int) -> None:
-        options = ["--to", self._installed(number), "--unix-group", os.getgid()]
+    def install(self, number: int, *more: str) -> None:
+        options = ["--to", self._installed(number), "--unix-group", os.getgid(), *more]
         self._hosts[number].run([self._binary, "cluster", "install", self.directory / f"node-{number}", *options])
 
     def settings(self, number: int) -> dict[str, object]:

@@ -83,6 +83,7 @@ class FilesTest(unittest.TestCase):
             "shop a --set log.formt=json": "log.formt",
             "shop a --set auth.enabled=off": "auth.enabled",
             "shop a --secrets-key-file bad.key": "secrets.key",
+            "shop a --admin-key-file bad.key": "bad.key",
             "shop a --authority-file bad.key --authority-key-file bad.key": "bad.key",
         }.items():
             with self.subTest(arguments):
@@ -169,3 +170,76 @@ class FilesTest(unittest.TestCase):
         self.assert_refused("install shop/node-1 --to etc --unix-group no-such-group", INVALID, "no-such-group")
         shutil.copy("shop/node-2/node-key.pem", "shop/node-1")
         self.assert_refused(f"{INSTALL} shop/node-1", INVALID, "shop/node-1/node-key.pem")
+
+    def test_authority_that_was_added_on_the_host_is_removed_only_on_request(self) -> None:
+        self.cluster(SHOP)
+        self.cluster(f"{INSTALL} shop/node-1")
+        self.cluster("prepare clients a")
+        with Path("etc/ca.pem").open("a") as trusted:
+            trusted.write(Path("clients/ca.pem").read_text())
+        self.cluster("prepare shop --renew")
+        self.assert_refused(f"{INSTALL} shop/node-1", INVALID, "CN=clients")
+        self.cluster(f"{INSTALL} shop/node-1 --remove-authorities")
+        self.assertEqual(Path("etc/ca.pem").read_text(), Path("shop/ca.pem").read_text())
+
+    def test_old_authority_is_not_removed_while_its_certificate_is_installed(self) -> None:
+        self.cluster(SHOP)
+        self.cluster("prepare other a")
+        with Path("shop/ca.pem").open("a") as trusted:
+            trusted.write(Path("other/ca.pem").read_text())
+        self.cluster("prepare shop --renew")
+        self.cluster(f"{INSTALL} shop/node-1")
+        shutil.copy("other/ca.pem", "shop/ca.pem")
+        self.cluster(f"prepare shop --renew {OTHER_AUTHORITY}")
+        self.assert_refused(f"{INSTALL} shop/node-1 --remove-authorities", INVALID, "would refuse the others")
+
+    def test_certificate_of_another_cluster_with_the_same_name_and_authority_is_refused(self) -> None:
+        self.cluster("prepare other a")
+        self.cluster(f"{SHOP} {OTHER_AUTHORITY}")
+        self.cluster(f"{INSTALL} shop/node-1")
+        self.cluster(f"prepare shop 127.0.0.7 --dir staging {OTHER_AUTHORITY}")
+        self.assert_refused(f"{INSTALL} staging/node-1", INVALID, "valid for 127.0.0.1")
+
+    def test_renewal_repairs_a_damaged_certificate_and_refuses_an_unused_one(self) -> None:
+        self.cluster(SHOP)
+        self.cluster(f"{INSTALL} shop/node-1")
+        Path("etc/node.pem").write_text("damaged")
+        self.cluster(f"{INSTALL} shop/node-1")
+        self.verify("etc", "shop/ca.pem")
+        settings = Path("etc/flotilla.toml")
+        settings.write_text(settings.read_text().replace("node.pem", "own.pem"))
+        self.cluster("prepare shop --renew")
+        self.assert_refused(f"{INSTALL} shop/node-1", INVALID, "tls.certificate_file")
+
+    def test_missing_or_removed_node_keeps_its_id(self) -> None:
+        self.cluster(SHOP)
+        shutil.rmtree("shop/node-3")
+        self.assertIn("shop/node-3 is missing", self.cluster("prepare shop --renew").stderr)
+        self.assertIn("shop/node-4", self.cluster("prepare shop --add 127.0.0.4").stdout)
+        shutil.rmtree("shop/node-4")
+        for removed in ("shop/node-3", "shop/node-4"):
+            Path(removed).mkdir()
+        self.assertNotIn("warning", self.cluster("prepare shop --renew").stderr)
+        self.assertIn("shop/node-5", self.cluster("prepare shop --add 127.0.0.4").stdout)
+
+    def test_added_node_does_not_get_a_replaced_key(self) -> None:
+        self.cluster(SHOP)
+        key = subprocess.check_output([BINARY, "key", "generate"])
+        Path("shop/admin.key").write_bytes(key)
+        for copy in list(Path("shop").glob("node-*/bootstrap.key")):
+            self.assert_refused("prepare shop --add 127.0.0.4", INVALID, "different keys")
+            copy.write_bytes(key)
+        self.cluster("prepare shop --add 127.0.0.4")
+        self.assertEqual(Path("shop/node-4/bootstrap.key").read_bytes(), key)
+
+    def test_standby_gets_the_keys_of_its_primary(self) -> None:
+        self.cluster(SHOP)
+        self.cluster("prepare standby a --secrets-key-file shop/node-1/secrets.key --admin-key-file shop/admin.key")
+        for name in ("admin.key", "node-1/bootstrap.key", "node-1/secrets.key"):
+            self.assertEqual(Path("standby", name).read_bytes(), Path("shop", name).read_bytes())
+
+    def test_install_warns_of_another_address_and_of_an_unwritable_data_directory(self) -> None:
+        self.cluster("prepare far 192.0.2.77 --set listen.host=0.0.0.0 --set node.data_dir=/srv/flotilla")
+        notes = self.cluster(f"{INSTALL} far/node-1").stderr
+        self.assertIn("192.0.2.77 is no address of this machine", notes)
+        self.assertIn("ReadWritePaths=/srv/flotilla", notes)

@@ -117,7 +117,7 @@ class RenewalTest(unittest.TestCase):
 
     def install(self, node: Node) -> None:
         before = self.presented(node)
-        self.files.install(node.number)
+        self.files.install(node.number, "--remove-authorities")
         expected = {ssl.PEM_cert_to_DER_cert(self.files.certificate_file(node.number).read_text())}
         self.assertNotEqual(before, expected)
         self.deployment.wait_until(f"node {node.number} presents its new certificate", lambda: self.presented(node) == expected, interval=0.5)

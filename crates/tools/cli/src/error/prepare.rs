@@ -37,6 +37,19 @@ pub(crate) enum PrepareError {
         trusted: PathBuf,
         source: Box<TlsError>,
     },
+    #[error("the prepared ca.pem lacks these authorities of {}: {}", .file.display(), .authorities.join("; "))]
+    AuthoritiesRemoved {
+        file: PathBuf,
+        authorities: Vec<String>,
+    },
+    #[error("{} lacks the authority of the installed certificate, so this node would refuse the others", .file.display())]
+    AuthorityInUse { file: PathBuf },
+    #[error("{} is valid for {host}, but the prepared certificate is not", .file.display())]
+    HostRemoved { file: PathBuf, host: String },
+    #[error("the node would not read {}, because the installed {key} does not name it", .file.display())]
+    UnusedFile { file: PathBuf, key: &'static str },
+    #[error("{} and {} have different keys", .file.display(), .other.display())]
+    KeysDiffer { file: PathBuf, other: PathBuf },
     #[error("node {node} would not start: {report}")]
     Settings { node: NodeId, report: String },
     #[error("node {node} cannot use the host {host} on this machine")]
@@ -72,7 +85,13 @@ impl PrepareError {
             Self::Exists { .. } | Self::Renewing { .. } | Self::ForeignFile { .. } => {
                 (Exit::Conflict, "FILE_EXISTS")
             }
-            Self::Unusable { .. } | Self::Untrusted { .. } => (Exit::Usage, "FILE_INVALID"),
+            Self::Unusable { .. }
+            | Self::Untrusted { .. }
+            | Self::AuthoritiesRemoved { .. }
+            | Self::AuthorityInUse { .. }
+            | Self::HostRemoved { .. }
+            | Self::UnusedFile { .. }
+            | Self::KeysDiffer { .. } => (Exit::Usage, "FILE_INVALID"),
             Self::NotPrepared { .. }
             | Self::NoAuthority { .. }
             | Self::Settings { .. }
@@ -100,6 +119,19 @@ impl PrepareError {
             Self::Untrusted { .. } => {
                 "add a new authority to ca.pem on all nodes before it signs; if it has name constraints, they must permit the hosts and --node-domain"
             }
+            Self::AuthoritiesRemoved { .. } => {
+                "append them to the cluster's ca.pem and renew again, or give --remove-authorities if no node or client needs them"
+            }
+            Self::AuthorityInUse { .. } => {
+                "keep the old authority in ca.pem until all nodes have certificates of the new one"
+            }
+            Self::HostRemoved { .. } => {
+                "check that this is the newest directory of this cluster; if no client uses that host, move the installed certificate away first"
+            }
+            Self::UnusedFile { .. } => {
+                "change the setting back, or replace the file that it names yourself"
+            }
+            Self::KeysDiffer { .. } => "put the key that the running nodes have into all copies",
             Self::WrongMachine { .. } => {
                 "check the host, and that this is the directory for this machine"
             }

@@ -62,6 +62,9 @@ pub struct PrepareArgs {
     /// The secrets.key of the cluster that this one restores, or follows as a standby [default: a new key]
     #[arg(long, value_name = "FILE", conflicts_with_all = ["add", "renew"])]
     pub(super) secrets_key_file: Option<PathBuf>,
+    /// The admin.key of that cluster, so that it still works after a failover [default: a new key]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["add", "renew"])]
+    pub(super) admin_key_file: Option<PathBuf>,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -71,6 +74,9 @@ pub struct InstallArgs {
     /// Restart flotilla.service afterwards
     #[arg(long, conflicts_with = "to")]
     pub(super) restart: bool,
+    /// Stop trusting the authorities that only the installed ca.pem has
+    #[arg(long)]
+    pub(super) remove_authorities: bool,
     /// Directory from which the node reads its files
     #[arg(long, value_name = "DIR", default_value = INSTALLED)]
     pub(super) to: PathBuf,

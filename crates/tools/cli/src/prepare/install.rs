@@ -10,9 +10,9 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::arguments::InstallArgs;
-use super::files;
 use super::node::Node;
-use super::settings::{CLIENT_PORT, INSTALLED, Settings};
+use super::settings::{CLIENT_PORT, INSTALLED, PACKAGE_DATA, Settings};
+use super::{files, replacement};
 use crate::Output;
 use crate::error::{CommandError, PrepareError};
 use crate::output::OutputFormat;
@@ -34,6 +34,13 @@ enum Action {
     Keep,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Installation {
+    First,
+    /// The machine has the settings of this node already.
+    Renewal,
+}
+
 pub(super) fn run(
     args: &InstallArgs,
     format: OutputFormat,
@@ -43,11 +50,25 @@ pub(super) fn run(
     let target = std::path::absolute(&args.to).map_err(CommandError::cannot_write(&args.to))?;
     node.check_certificate(&node.directory.join(files::TRUSTED))
         .map_err(|error| PrepareError::unusable(&node.directory, error))?;
-    let steps = plan(&node, &target)?;
+    let installation = installation(&node, &target)?;
+    match installation {
+        Installation::First => {
+            check_machine(&node, output)?;
+            node.check_settings()?;
+            warn_of_data_directory(&node, output);
+        }
+        Installation::Renewal => {
+            replacement::check(&node, &target)?;
+            if !args.remove_authorities {
+                replacement::check_authorities_stay(&node, &target)?;
+            }
+        }
+    }
+    let steps = plan(&node, &target, installation)?;
     apply(&steps, &target, group_id(&args.unix_group)?)?;
     for step in steps.iter().filter(|step| step.action == Action::Keep) {
         output.note(format_args!(
-            "warning: {} differs from the prepared file, and was kept",
+            "warning: {} differs from the prepared file, and was kept: to replace it, move it away and repeat the command",
             step.file.display()
         ));
     }
@@ -101,16 +122,7 @@ impl Step {
 }
 
 /// The settings are last, so that they never name a missing file, and an interrupted command can be repeated.
-fn plan(node: &Node, target: &Path) -> Result<Vec<Step>, CommandError> {
-    let is_installed = is_installed(node, target)?;
-    let trusted = target.join(files::TRUSTED);
-    if !is_installed {
-        check_machine(node)?;
-        node.check_settings()?;
-    } else if trusted.exists() {
-        // The other nodes probably trust the same authorities as this one has so far.
-        node.check_trusted_by(&trusted)?;
-    }
+fn plan(node: &Node, target: &Path, installation: Installation) -> Result<Vec<Step>, CommandError> {
     let mut steps = Vec::new();
     for name in files::SHARED_KEYS
         .into_iter()
@@ -129,7 +141,7 @@ fn plan(node: &Node, target: &Path) -> Result<Vec<Step>, CommandError> {
             Action::Create
         } else if read_file(&file)? == text {
             Action::Skip
-        } else if is_installed {
+        } else if installation == Installation::Renewal {
             if files::TLS_FILES.contains(&name) {
                 Action::Replace
             } else {
@@ -146,21 +158,21 @@ fn plan(node: &Node, target: &Path) -> Result<Vec<Step>, CommandError> {
 }
 
 /// Fails if there are settings that are neither this node's nor those of the package.
-fn is_installed(node: &Node, target: &Path) -> Result<bool, CommandError> {
+fn installation(node: &Node, target: &Path) -> Result<Installation, CommandError> {
     let file = target.join(files::SETTINGS);
     if !file.exists() {
-        return Ok(false);
+        return Ok(Installation::First);
     }
     let found = Settings::read(&file)?;
     if found.is_of_package() {
-        return Ok(false);
+        return Ok(Installation::First);
     }
     let identity = ["cluster.name", "node.id", "tls.node_domain"];
     if identity
         .iter()
         .all(|key| found.get(key) == node.settings.get(key))
     {
-        Ok(true)
+        Ok(Installation::Renewal)
     } else {
         Err(foreign(node, file))
     }
@@ -176,18 +188,41 @@ fn foreign(node: &Node, file: PathBuf) -> CommandError {
 }
 
 /// Finds a name that does not resolve, and the address of another machine.
-fn check_machine(node: &Node) -> Result<(), PrepareError> {
+fn check_machine(node: &Node, output: &mut Output) -> Result<(), PrepareError> {
     let host = node.host.to_string();
-    let checked = if node.settings.text("listen.host") == Some(host.as_str()) {
-        TcpListener::bind((host.as_str(), 0)).map(drop)
-    } else {
-        (host.as_str(), CLIENT_PORT).to_socket_addrs().map(drop)
+    let Err(source) = TcpListener::bind((host.as_str(), 0)) else {
+        return Ok(());
     };
-    checked.map_err(|source| PrepareError::WrongMachine {
-        node: node.id,
-        host,
-        source,
-    })
+    let listens_there = node.settings.text("listen.host") == Some(host.as_str());
+    if listens_there || (host.as_str(), CLIENT_PORT).to_socket_addrs().is_err() {
+        return Err(PrepareError::WrongMachine {
+            node: node.id,
+            host,
+            source,
+        });
+    }
+    output.note(format_args!(
+        "warning: {host} is no address of this machine: unless it is behind NAT, node {} belongs on another one",
+        node.id
+    ));
+    Ok(())
+}
+
+/// systemd reports a restart as successful even if the node then fails to open its data.
+fn warn_of_data_directory(node: &Node, output: &mut Output) {
+    let Some(directory) = node.settings.text("node.data_dir") else {
+        return;
+    };
+    let path = Path::new(directory);
+    if path == Path::new(PACKAGE_DATA) {
+        output.note(format_args!(
+            "warning: the node cannot start while {directory} has the data of the package's single node: set node.data_dir to a directory below it"
+        ));
+    } else if path.is_absolute() && !path.starts_with(PACKAGE_DATA) {
+        output.note(format_args!(
+            "warning: flotilla.service can write to {directory} only if its user owns it, and you add ReadWritePaths={directory} with `systemctl edit flotilla`"
+        ));
+    }
 }
 
 /// Writes all files before it renames the first, so that a full disk cannot separate a certificate from its key.

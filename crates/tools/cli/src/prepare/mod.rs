@@ -13,9 +13,11 @@ mod authority;
 mod files;
 mod host;
 mod install;
+mod inventory;
 mod node;
 mod nodes;
 mod renewal;
+mod replacement;
 mod settings;
 mod x509;
 
@@ -28,6 +30,7 @@ use crate::output::{OutputFormat, Table, or_dash};
 use crate::{Exit, GlobalOptions, Output};
 use arguments::PrepareArgs;
 use authority::Authority;
+use inventory::Inventory;
 use node::Node;
 
 pub(crate) use arguments::PrepareCommand;
@@ -51,19 +54,26 @@ fn prepare(
 ) -> Result<(), CommandError> {
     let directory = args.directory();
     let existing = if args.add || args.renew {
-        Node::read_all(directory, &args.name)?
+        Inventory::read(directory, &args.name)?
     } else {
-        Vec::new()
+        Inventory::default()
     };
+    if let Some(id) = existing.first_missing() {
+        output.note(format_args!(
+            "warning: {} is missing, so renewals leave that node out: copy {} from its host, or create an empty directory if it was removed",
+            Node::directory_in(directory, id).display(),
+            settings::INSTALLED
+        ));
+    }
     let authority = Authority::choose(args, global.now())?;
     let (nodes, next_step) = if args.renew {
-        let previous = renewal::renew(args, &existing, &authority)?;
+        let previous = renewal::renew(args, &existing.nodes, &authority)?;
         output.note(format_args!(
             "the previous certificates are in {}",
             previous.display()
         ));
         (
-            existing,
+            existing.nodes,
             "`sudo flotilla cluster install DIRECTORY` there; the nodes need no restart",
         )
     } else if args.add {

@@ -1,8 +1,8 @@
 //! The directory of one node.
 
+use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{env, fs};
 
 use flotilla_net::{ClientCertificates, KeyFiles, Keyring, KeyringFiles, NodeDomain, TlsError};
 use flotilla_types::NodeId;
@@ -46,28 +46,6 @@ impl Node {
                 .ok_or_else(|| invalid("tls.node_domain"))?,
             settings,
         })
-    }
-
-    /// The nodes of a prepared cluster, by id. There is at least one.
-    pub(super) fn read_all(directory: &Path, cluster: &str) -> Result<Vec<Self>, CommandError> {
-        let mut nodes = Vec::new();
-        for entry in fs::read_dir(directory).map_err(CommandError::cannot_read(directory))? {
-            let entry = entry.map_err(CommandError::cannot_read(directory))?;
-            let name = entry.file_name();
-            let id = name.to_str().and_then(|name| name.strip_prefix("node-"));
-            if id.is_some_and(|id| id.parse::<u64>().is_ok()) {
-                nodes.push(Self::read(&entry.path())?);
-            }
-        }
-        if nodes.is_empty() || nodes.iter().any(|node| node.cluster != cluster) {
-            return Err(PrepareError::NotPrepared {
-                directory: directory.to_owned(),
-                cluster: cluster.to_owned(),
-            }
-            .into());
-        }
-        nodes.sort_by_key(|node| node.id);
-        Ok(nodes)
     }
 
     pub(super) fn directory_in(parent: &Path, id: NodeId) -> PathBuf {

@@ -11,9 +11,10 @@ use super::arguments::PrepareArgs;
 use super::authority::Authority;
 use super::files::{self, NewDirectory};
 use super::host::{Host, Machine, check_together};
+use super::inventory::Inventory;
 use super::node::Node;
-use super::settings::{CLIENT_PORT, HTTP_PORT, INSTALLED, PEER_PORT, Settings};
-use crate::error::CommandError;
+use super::settings::{CLIENT_PORT, HTTP_PORT, INSTALLED, PACKAGE_DATA, PEER_PORT, Settings};
+use crate::error::{CommandError, PrepareError};
 use crate::generate::{self, ScrapeConfig};
 use crate::source::read_file;
 
@@ -30,7 +31,10 @@ struct Template {
 
 pub(super) fn create(args: &PrepareArgs, authority: &Authority) -> Result<Vec<Node>, CommandError> {
     check_together(&args.machines)?;
-    let admin_key = new_api_key();
+    let admin_key = match &args.admin_key_file {
+        Some(file) => read_api_key(file)?,
+        None => new_api_key(),
+    };
     let metrics_key = new_api_key();
     let secrets_key = match &args.secrets_key_file {
         Some(file) => read_file(file)?,
@@ -62,13 +66,14 @@ pub(super) fn create(args: &PrepareArgs, authority: &Authority) -> Result<Vec<No
 
 pub(super) fn add(
     args: &PrepareArgs,
-    existing: &[Node],
+    existing: &Inventory,
     authority: &Authority,
 ) -> Result<Vec<Node>, CommandError> {
     let last = existing
+        .nodes
         .last()
         .expect("invariant: a prepared cluster has a node");
-    let machines: Vec<_> = existing.iter().map(Node::machine).collect();
+    let machines: Vec<_> = existing.nodes.iter().map(Node::machine).collect();
     check_together(&[machines.as_slice(), args.machines.as_slice()].concat())?;
     let mut settings = last.settings.clone();
     settings.remove("cluster.nodes");
@@ -81,15 +86,35 @@ pub(super) fn add(
     }
     let mut keys = Vec::new();
     for name in files::SHARED_KEYS {
-        keys.push((name, read_file(&last.directory.join(name))?));
+        keys.push((
+            name,
+            read_shared_key(args.directory(), &existing.nodes, name)?,
+        ));
     }
     let template = Template {
-        first_id: last.id.get() + 1,
+        first_id: existing.next_id(),
         settings,
         aliases: [last.aliases()?, args.aliases.clone()].concat(),
         keys,
     };
     write_nodes(args, &template, authority)
+}
+
+/// All copies must agree. Otherwise a new node could accept a key that was replaced, or lack the key of stored secrets.
+fn read_shared_key(directory: &Path, nodes: &[Node], name: &str) -> Result<String, CommandError> {
+    let mut copies: Vec<_> = nodes.iter().map(|node| node.directory.join(name)).collect();
+    let admin_key = directory.join(ADMIN_KEY);
+    if name == files::BOOTSTRAP_KEY && admin_key.exists() {
+        copies.push(admin_key);
+    }
+    let file = copies.remove(0);
+    let key = read_file(&file)?;
+    for other in copies {
+        if read_file(&other)?.trim() != key.trim() {
+            return Err(PrepareError::KeysDiffer { file, other }.into());
+        }
+    }
+    Ok(key)
 }
 
 /// Writes all nodes, or none.
@@ -167,7 +192,7 @@ fn defaults(cluster: &str, id: NodeId, host: &Host) -> [(&'static str, String); 
     [
         ("listen.host", host.interface()),
         // /var/lib/flotilla itself belongs to the single node that the package has started.
-        ("node.data_dir", format!("/var/lib/flotilla/{cluster}-{id}")),
+        ("node.data_dir", format!("{PACKAGE_DATA}/{cluster}-{id}")),
     ]
 }
 
@@ -220,6 +245,14 @@ fn addresses(machines: &[Machine], port: u16) -> Vec<String> {
         .iter()
         .map(|machine| machine.host.with_port(port))
         .collect()
+}
+
+fn read_api_key(file: &Path) -> Result<String, CommandError> {
+    let text = read_file(file)?;
+    if ApiKey::parse(text.trim()).is_err() {
+        return Err(PrepareError::unusable(file, "expected an API key, as in admin.key").into());
+    }
+    Ok(text)
 }
 
 fn new_api_key() -> String {

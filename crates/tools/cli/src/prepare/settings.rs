@@ -10,6 +10,8 @@ use crate::source::read_file;
 
 /// The directory of the package's settings.
 pub(super) const INSTALLED: &str = "/etc/flotilla";
+/// The data directory of the package's single node. The service can write only there and below.
+pub(super) const PACKAGE_DATA: &str = "/var/lib/flotilla";
 pub(super) const CLIENT_PORT: u16 = 7_400;
 pub(super) const PEER_PORT: u16 = 7_401;
 pub(super) const HTTP_PORT: u16 = 7_402;
