@@ -191,6 +191,73 @@ async fn an_api_key_works_with_plain_and_scram_until_it_is_deleted() {
     assert!(!cluster.nodes()[0].log().contains(&key));
 }
 
+/// Goal: both secrets work during an overlap. Its end stops only the connections of the secret that is given up.
+#[tokio::test(flavor = "multi_thread")]
+async fn rotated_key_works_with_plain_and_scram_until_its_overlap_ends() {
+    let guarded = Guarded::start_with(1, &[("listen.kafka", "")]).await;
+    let cluster = &guarded.cluster;
+    let operator = guarded.client(&guarded.administrator).await.unwrap();
+    allow(&operator, "key:billing").await;
+    cluster.wait_for_leaders(&operator).await;
+    let admin = operator.admin();
+    let hour = Duration::from_secs(3_600);
+    let old = admin.create_key("billing").await.unwrap();
+    let mut with_old = log_in_as_billing(cluster, &old).await;
+
+    phase("a canceled rotation stops the new secret");
+    let (lost, _) = admin.rotate_key("billing", hour).await.unwrap();
+    let with_lost = log_in_as_billing(cluster, &lost).await;
+    admin.cancel_key_rotation("billing").await.unwrap();
+    assert_secret_stops(cluster, &lost, with_lost).await;
+
+    phase("a finished rotation stops the old secret");
+    let (new, _) = admin.rotate_key("billing", hour).await.unwrap();
+    let mut with_new = log_in_as_billing(cluster, &new).await;
+    assert_all_write(&mut with_old).await;
+    with_old.extend(log_in_as_billing(cluster, &old).await);
+    admin.finish_key_rotation("billing").await.unwrap();
+    assert_secret_stops(cluster, &old, with_old).await;
+    assert_all_write(&mut with_new).await;
+
+    phase("an overlap ends by itself");
+    let (newest, _) = admin
+        .rotate_key("billing", Duration::from_secs(1))
+        .await
+        .unwrap();
+    let mut with_newest = log_in_as_billing(cluster, &newest).await;
+    assert_secret_stops(cluster, &new, with_new).await;
+    assert_all_write(&mut with_newest).await;
+}
+
+/// A working connection for each mechanism.
+async fn log_in_as_billing(cluster: &Cluster, secret: &str) -> Vec<Connection> {
+    let mut connections = vec![with_password(cluster, "billing", secret).await.unwrap()];
+    for bits in [256, 512] {
+        connections.push(scram(cluster, bits, "billing", secret).await.unwrap());
+    }
+    assert_all_write(&mut connections).await;
+    connections
+}
+
+async fn assert_all_write(connections: &mut [Connection]) {
+    for connection in connections {
+        assert_eq!(write(connection).await, 0);
+    }
+}
+
+async fn assert_secret_stops(cluster: &Cluster, secret: &str, connections: Vec<Connection>) {
+    for mut connection in connections {
+        until("the open connection is refused", TIMEOUT, async || {
+            (write(&mut connection).await == SASL_AUTHENTICATION_FAILED).then_some(())
+        })
+        .await;
+    }
+    assert!(with_password(cluster, "billing", secret).await.is_err());
+    for bits in [256, 512] {
+        assert!(scram(cluster, bits, "billing", secret).await.is_err());
+    }
+}
+
 /// Goal: a reader that the connection has kept gives no records after its rule is removed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fetch_session_loses_access_with_its_rule() {

@@ -3,6 +3,7 @@
 mod arguments;
 mod owners;
 mod render;
+mod rotation;
 
 use std::io::Read;
 
@@ -11,10 +12,10 @@ use flotilla_client::{AccessQuestion, Admin};
 use flotilla_encoding::read_text;
 use flotilla_identity::ApiKey;
 
-use self::arguments::{RotateArgs, RuleArgs, TestArgs};
+use self::arguments::{RuleArgs, TestArgs};
 use crate::context::Context;
 use crate::error::CommandError;
-use crate::output::{OutputFormat, or_dash, time_text_in_seconds};
+use crate::output::OutputFormat;
 use crate::prompt::Prompt;
 use crate::{Exit, Output};
 
@@ -129,7 +130,7 @@ pub(crate) async fn run_keys(
             let keys = keys.map_err(CommandError::cluster("list the keys"))?;
             render::keys(&keys, global.output, output)?;
         }
-        KeyCommand::Rotate(args) => rotate(&admin, args, global.output, output).await?,
+        KeyCommand::Rotate(args) => rotation::run(&admin, args, global.output, output).await?,
         KeyCommand::Delete {
             name,
             dry_run,
@@ -152,45 +153,6 @@ pub(crate) async fn run_keys(
         KeyCommand::Generate => {}
     }
     Ok(Exit::Done)
-}
-
-async fn rotate(
-    admin: &Admin,
-    args: RotateArgs,
-    format: OutputFormat,
-    output: &mut Output,
-) -> Result<(), CommandError> {
-    let name = &args.name;
-    if args.finish || args.cancel {
-        let (ended, kept) = if args.cancel {
-            (admin.cancel_key_rotation(name).await, "old")
-        } else {
-            (admin.finish_key_rotation(name).await, "newest")
-        };
-        ended.map_err(CommandError::cluster(format!(
-            "end the overlap of key {name}"
-        )))?;
-        output.note(format_args!(
-            "only the {kept} secret of key {name} works now"
-        ));
-        return Ok(());
-    }
-    let rotated = admin.rotate_key(name, args.overlap).await;
-    if rotated.as_ref().is_err_and(|error| !error.is_definite()) {
-        output.note(
-            "the key may have been rotated: if `key list` shows an overlap, undo it with --cancel",
-        );
-    }
-    let (key, overlap_end) =
-        rotated.map_err(CommandError::cluster(format!("rotate key {name}")))?;
-    match overlap_end {
-        Some(end) => output.note(format_args!(
-            "the old secret works until {}",
-            or_dash(time_text_in_seconds(end))
-        )),
-        None => output.note("the old secret no longer works"),
-    }
-    render::key(name, &key, format, output)
 }
 
 /// One rule for each action, which gets this prefix.
