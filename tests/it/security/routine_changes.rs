@@ -69,7 +69,11 @@ async fn rotation_can_be_canceled_only_during_its_overlap() {
     until_allowed(&guarded, 0, lost.trim()).await;
     assert!(key("list").await.stdout.contains("OVERLAP ENDS"));
     assert!(key("rotate shop").await.stderr.contains("two secrets"));
-    assert_eq!(key("rotate shop --cancel").await.code, Some(0));
+    let canceled = key("rotate shop --cancel -o json").await;
+    assert_eq!(
+        canceled.stdout.trim(),
+        r#"{"name":"shop","result":"canceled"}"#
+    );
     until_refused(&guarded, 0, lost.trim()).await;
     until_allowed(&guarded, 0, &old).await;
     let new = key("rotate shop --overlap 1s").await.stdout;
@@ -133,6 +137,30 @@ async fn topics_file_declares_rules() {
         admin.list_access_rules().await.unwrap(),
         ["key:shop describe access"]
     );
+}
+
+/// Goal: a plan points out the revoked rules that lock its caller out, or that let others in.
+#[tokio::test(flavor = "multi_thread")]
+async fn pruning_warns_of_own_rule_and_of_denials() {
+    let guarded = Guarded::start(1).await;
+    let (root, shop) = prepare(&guarded).await;
+    let own = "key:shop alter access";
+    let denial = "key:guest deny-consume topic:ledger";
+    let rules = vec![own.to_owned(), denial.to_owned()];
+    root.admin()
+        .change_access_rules(rules, Vec::new())
+        .await
+        .unwrap();
+    let command = "diff -f - --prune";
+    let notes = run(&guarded, &shop, command, "topics: []\nrules: []")
+        .await
+        .stderr;
+    assert!(notes.contains(&format!("your own rule {own}")), "{notes}");
+    assert!(notes.contains(&format!("the denial {denial}")), "{notes}");
+    let file = format!("topics: []\nrules:\n  - {own}\n  - {denial}\n");
+    let kept = run(&guarded, &shop, command, &file).await;
+    assert_eq!(kept.code, Some(0), "{}", kept.stderr);
+    assert!(!kept.stderr.contains("the file lacks"), "{}", kept.stderr);
 }
 
 /// Returns the client of the administrator, and the secret of the key `shop`, which may use one topic.

@@ -18,7 +18,7 @@ pub struct ApplyArgs {
     /// Show the changes without making them
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Delete topics, subscriptions and connectors without confirmation
+    /// Delete topics, subscriptions, connectors, quotas and rules without confirmation
     #[arg(long, conflicts_with = "dry_run")]
     pub(super) yes: bool,
     /// Fail if topics, subscriptions or connectors have changed since `diff -o json` or `export` printed this etag
@@ -31,7 +31,7 @@ pub struct DiffArgs {
     /// Topics file in YAML or JSON format; - means stdin
     #[arg(short, long, value_name = "FILE", value_parser = Source::parse)]
     pub(super) file: Source,
-    /// Treat topics, subscriptions and connectors that are not in the file as differences
+    /// Treat everything that `apply --prune` would delete as a difference
     #[arg(long)]
     pub(super) prune: bool,
     /// Exit with code 9 if there are differences

@@ -12,6 +12,7 @@ mod list;
 mod node;
 mod plan;
 mod quotas;
+mod rule_warnings;
 mod rules;
 mod section;
 mod settings;

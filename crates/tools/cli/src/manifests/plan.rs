@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use flotilla_client::admin::{AccessChange, QuotaChanges, RuleChanges, WorkChange};
+use flotilla_client::admin::{QuotaChanges, RuleChanges, WorkChange};
 use flotilla_client::{Admin, AppliedManifest, FieldChange, TopicChange, TopicChangeKind};
 use serde_json::{Value, json};
 
 use super::subject_changes::SubjectChanges;
 use crate::error::CommandError;
 use crate::output::one_line;
-use crate::{Output, access, factor_warning, order_warning};
+use crate::{Output, factor_warning, order_warning};
 
 /// The response of the cluster to a topics file.
 pub(super) struct Changes {
@@ -99,15 +99,10 @@ pub(super) fn print(all: &Changes, output: &mut Output) -> Result<(), CommandErr
     ))
 }
 
-/// Warns of replication factors that are even or become smaller, of added partitions, of quotas that limit nobody, and of work
-/// that loses its rights.
+/// Warns of replication factors that are even or become smaller, of added partitions, of quotas that limit nobody, and of the
+/// effects of changed rules.
 pub(super) async fn warn(all: &Changes, admin: &Admin, output: &mut Output) {
-    if !all.rules.granted.is_empty() || !all.rules.revoked.is_empty() {
-        let mut change = AccessChange::default();
-        change.grant.clone_from(&all.rules.granted);
-        change.revoke.clone_from(&all.rules.revoked);
-        access::warn(admin, change, output).await;
-    }
+    super::rule_warnings::warn(&all.rules, admin, output).await;
     for change in &all.quotas.changes {
         if let Some(warning) = &change.warning {
             output.note(format_args!(
