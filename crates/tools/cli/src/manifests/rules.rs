@@ -26,6 +26,9 @@ pub(super) fn read(node: &Node, diagnostics: &mut Diagnostics) -> Vec<String> {
     for item in items {
         match item.as_text().map(AccessRule::parse) {
             Some(Ok(rule)) => rules.push(rule.to_string()),
+            Some(Err(_)) if item.as_text().is_some_and(has_several_actions) => {
+                diagnostics.add(item.position, "write one rule for each action");
+            }
             Some(Err(error)) => diagnostics.add(item.position, error),
             None => diagnostics.add(
                 item.position,
@@ -46,4 +49,10 @@ pub(super) fn write_yaml(rules: &[String], text: &mut String) -> std::fmt::Resul
 
 pub(super) fn to_json(rules: &[String]) -> Json {
     rules.iter().map(|rule| unexpanded(rule)).collect()
+}
+
+/// `acl grant` takes a list, but `deny-publish,delete` would be ambiguous.
+fn has_several_actions(rule: &str) -> bool {
+    let action = rule.split_whitespace().nth(1);
+    action.is_some_and(|action| action.contains(','))
 }

@@ -161,9 +161,14 @@ fn read_file(
         subjects.map_or_else(Vec::new, |node| subjects::read(node, context, diagnostics));
     section.close(FILE_KEYS.into_iter(), diagnostics);
     let Some(topics) = topics else {
+        let remedy = if rules.is_some() {
+            "begin with `flotilla export --rules`, because --prune with `topics: []` deletes all topics"
+        } else {
+            "write `topics: []` if there are none"
+        };
         diagnostics.add(
             position,
-            "the list of topics is missing: write `topics: []` if there are none",
+            format_args!("the list of topics is missing: {remedy}"),
         );
         return None;
     };

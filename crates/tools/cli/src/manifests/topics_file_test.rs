@@ -309,3 +309,11 @@ fn each_invalid_rule_is_reported_with_its_line() {
     assert!(errors[0].starts_with("f:4:"), "{errors:?}");
     assert!(errors[1].starts_with("f:5:"), "{errors:?}");
 }
+
+#[test]
+fn rules_without_topics_or_with_several_actions_get_a_remedy() {
+    let errors = read("rules: []").unwrap_err();
+    assert!(errors[0].contains("deletes all topics"), "{errors:?}");
+    let errors = read("topics: []\nrules:\n  - key:a publish,consume topic:a\n").unwrap_err();
+    assert!(errors[0].contains("one rule for each action"), "{errors:?}");
+}
