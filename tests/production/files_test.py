@@ -75,6 +75,7 @@ class FilesTest(unittest.TestCase):
             "shop a:7400": "a:7400",
             "shop 192.0.2.256": "192.0.2.256",
             "shop 0.0.0.0": "0.0.0.0",
+            "shop a.example.": "without a dot",
             "shop a_b": "a_b",
             "shop a b A": "host a would have two nodes",
             "shop a localhost": "host localhost",
@@ -243,3 +244,29 @@ class FilesTest(unittest.TestCase):
         notes = self.cluster(f"{INSTALL} far/node-1").stderr
         self.assertIn("192.0.2.77 is no address of this machine", notes)
         self.assertIn("ReadWritePaths=/srv/flotilla", notes)
+
+    def test_new_authority_reaches_prometheus_and_the_old_one_does_not_sign_again(self) -> None:
+        self.cluster(SHOP)
+        self.cluster("prepare shop a --dir other")
+        with Path("shop/ca.pem").open("a") as trusted:
+            trusted.write(Path("other/ca.pem").read_text())
+        self.assertIn("copy it to Prometheus", self.cluster("prepare shop --renew").stderr)
+        self.assertEqual(Path("shop/prometheus/ca.crt").read_text(), Path("shop/ca.pem").read_text())
+        self.cluster(f"prepare shop --renew {OTHER_AUTHORITY}")
+        for change in ("--renew", "--add 127.0.0.4"):
+            self.assert_refused(f"prepare shop {change}", INVALID, "--authority-file")
+
+    def test_root_whose_constraints_clients_would_refuse_is_named(self) -> None:
+        request = "req -x509 -config /dev/null -nodes -newkey ed25519 -addext basicConstraints=CA:TRUE"
+        for constraint, named in {",pathlen:0": "pathlen of CN=Root", " -addext extendedKeyUsage=clientAuth": "CN=Root lacks"}.items():
+            openssl(f"{request}{constraint} -subj /CN=Root -keyout root.key -out root.pem")
+            openssl(f"{request} -subj /CN=Issuing -CA root.pem -CAkey root.key -keyout ca.key -out ca.pem")
+            Path("chain.pem").write_text(Path("ca.pem").read_text() + Path("root.pem").read_text())
+            self.assert_refused("prepare shop a --authority-file chain.pem --authority-key-file ca.key", INVALID, named)
+
+    def test_install_warns_of_an_earlier_copy(self) -> None:
+        self.cluster(f"{SHOP} --days 30")
+        shutil.copytree("shop/node-1", "earlier")
+        self.cluster("prepare shop --renew")
+        self.cluster(f"{INSTALL} shop/node-1")
+        self.assertIn("expires before the installed one", self.cluster(f"{INSTALL} earlier").stderr)

@@ -24,6 +24,8 @@ pub(crate) enum PrepareError {
     NotPrepared { directory: PathBuf, cluster: String },
     #[error("the key of the authority is not in {}", .file.display())]
     NoAuthority { file: PathBuf },
+    #[error("{} is not from the cluster's own authority", .file.display())]
+    OtherAuthority { file: PathBuf },
     #[error("cannot use {}", .file.display())]
     Unusable {
         file: PathBuf,
@@ -94,6 +96,7 @@ impl PrepareError {
             | Self::KeysDiffer { .. } => (Exit::Usage, "FILE_INVALID"),
             Self::NotPrepared { .. }
             | Self::NoAuthority { .. }
+            | Self::OtherAuthority { .. }
             | Self::Settings { .. }
             | Self::WrongMachine { .. }
             | Self::NoGroup { .. } => (Exit::Usage, "USAGE"),
@@ -115,7 +118,9 @@ impl PrepareError {
             Self::NotPrepared { .. } => {
                 "give --dir the directory that `cluster prepare` has written"
             }
-            Self::NoAuthority { .. } => "give --authority-file and --authority-key-file",
+            Self::NoAuthority { .. } | Self::OtherAuthority { .. } => {
+                "give --authority-file and --authority-key-file"
+            }
             Self::Untrusted { .. } => {
                 "add a new authority to ca.pem on all nodes before it signs; if it has name constraints, they must permit the hosts and --node-domain"
             }

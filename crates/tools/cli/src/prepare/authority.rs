@@ -67,6 +67,19 @@ impl Authority {
         })
     }
 
+    /// Fails if another authority has issued the certificate in this file.
+    pub(super) fn check_is_issuer_of(&self, file: &Path) -> Result<(), CommandError> {
+        let certificate = x509::read(file)?.remove(0);
+        let signer = &self.chain[0];
+        if certificate.issuer == signer.subject && certificate.issuer_key_id == signer.key_id {
+            return Ok(());
+        }
+        Err(PrepareError::OtherAuthority {
+            file: file.to_owned(),
+        }
+        .into())
+    }
+
     pub(super) fn save(&self, directory: &Path) -> Result<(), CommandError> {
         files::create(&directory.join(OWN_CERTIFICATE), &self.trusted())?;
         files::create(&directory.join(OWN_KEY), &self.key.serialize_pem())
@@ -189,7 +202,7 @@ fn read(
         );
         return Err(PrepareError::unusable(file, reason).into());
     }
-    let mut chain = Vec::new();
+    let mut chain: Vec<Certificate> = Vec::new();
     while let Some(index) = next {
         let certificate = certificates.remove(index);
         if !certificate.may_sign {
@@ -201,6 +214,24 @@ fn read(
         }
         if !certificate.valid_seconds.contains(&now_seconds) {
             let reason = format!("{} has expired, or is not valid yet", certificate.name);
+            return Err(PrepareError::unusable(file, reason).into());
+        }
+        // Nodes ignore these constraints in a root, but clients that use OpenSSL do not.
+        if !certificate.is_for_servers {
+            let reason = format!(
+                "{} lacks the extended key usage serverAuth",
+                certificate.name
+            );
+            return Err(PrepareError::unusable(file, reason).into());
+        }
+        if certificate
+            .intermediates_max
+            .is_some_and(|max| chain.len() > max as usize)
+        {
+            let reason = format!(
+                "the pathlen of {} does not permit the authorities below it",
+                certificate.name
+            );
             return Err(PrepareError::unusable(file, reason).into());
         }
         next = if certificate.is_root() {

@@ -14,6 +14,7 @@ pub(super) const TRUSTED: &str = "ca.pem";
 pub(super) const BOOTSTRAP_KEY: &str = "bootstrap.key";
 pub(super) const METRICS_KEY: &str = "metrics.key";
 pub(super) const SECRETS_KEY: &str = "secrets.key";
+pub(super) const PROMETHEUS: &str = "prometheus";
 /// The files that a renewal replaces.
 pub(super) const TLS_FILES: [&str; 3] = [TRUSTED, PRIVATE_KEY, CERTIFICATE];
 /// The keys that all nodes share.

@@ -34,6 +34,9 @@ impl Host {
         if text.contains([':', '/', '@']) {
             return Err("expected only a host, without a scheme, a user or a port");
         }
+        if text.ends_with('.') {
+            return Err("expected a name without a dot at its end");
+        }
         let name = text.to_ascii_lowercase();
         if NodeDomain::new(&name).is_none() {
             return Err("expected an IP address, or a name of letters, digits, dots and hyphens");

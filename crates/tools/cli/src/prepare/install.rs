@@ -58,7 +58,7 @@ pub(super) fn run(
             warn_of_data_directory(&node, output);
         }
         Installation::Renewal => {
-            replacement::check(&node, &target)?;
+            replacement::check(&node, &target, output)?;
             if !args.remove_authorities {
                 replacement::check_authorities_stay(&node, &target)?;
             }
@@ -68,7 +68,7 @@ pub(super) fn run(
     apply(&steps, &target, group_id(&args.unix_group)?)?;
     for step in steps.iter().filter(|step| step.action == Action::Keep) {
         output.note(format_args!(
-            "warning: {} differs from the prepared file, and was kept: to replace it, move it away and repeat the command",
+            "warning: {} differs from the prepared file, and was kept: only certificates are replaced, so update the outdated copy yourself",
             step.file.display()
         ));
     }

@@ -66,12 +66,24 @@ fn prepare(
         ));
     }
     let authority = Authority::choose(args, global.now())?;
+    // A forgotten option must not bring back an authority that was replaced.
+    if args.authority_file.is_none() {
+        for node in &existing.nodes {
+            authority.check_is_issuer_of(&node.directory.join(files::CERTIFICATE))?;
+        }
+    }
     let (nodes, next_step) = if args.renew {
         let previous = renewal::renew(args, &existing.nodes, &authority)?;
         output.note(format_args!(
             "the previous certificates are in {}",
             previous.display()
         ));
+        if let Some(file) = renewal::update_prometheus(directory, &previous)? {
+            output.note(format_args!(
+                "{} has changed: copy it to Prometheus",
+                file.display()
+            ));
+        }
         (
             existing.nodes,
             "`sudo flotilla cluster install DIRECTORY` there; the nodes need no restart",
@@ -79,7 +91,7 @@ fn prepare(
     } else if args.add {
         (
             nodes::add(args, &existing, &authority)?,
-            "`sudo flotilla cluster install DIRECTORY --restart` there; then run `flotilla cluster add-node NODE`, and add the host to Prometheus",
+            "`sudo flotilla cluster install DIRECTORY --restart` there; then run `flotilla cluster add-node NODE`, and add the host to admin.env and to Prometheus",
         )
     } else {
         (

@@ -227,7 +227,7 @@ fn write_prometheus(
     authority: &Authority,
     metrics_key: &str,
 ) -> Result<(), CommandError> {
-    let directory = args.directory().join("prometheus");
+    let directory = args.directory().join(files::PROMETHEUS);
     let config = ScrapeConfig {
         cluster: args.name.clone(),
         targets: addresses(&args.machines, HTTP_PORT),

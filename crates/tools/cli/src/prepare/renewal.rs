@@ -1,13 +1,14 @@
 //! `cluster prepare --renew`: new certificates for all nodes.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::arguments::PrepareArgs;
 use super::authority::Authority;
 use super::files::{self, NewDirectory};
 use super::node::Node;
 use crate::error::{CommandError, PrepareError};
+use crate::generate::ScrapeConfig;
 use crate::source::read_file;
 
 /// Returns the directory with the previous files. No file is replaced before all new ones are checked, and all old ones saved.
@@ -43,4 +44,24 @@ pub(super) fn renew(
         }
     }
     Ok(previous)
+}
+
+/// Gives Prometheus the current authorities. Returns its file if that has changed.
+pub(super) fn update_prometheus(
+    directory: &Path,
+    previous: &Path,
+) -> Result<Option<PathBuf>, CommandError> {
+    let name = Path::new(files::PROMETHEUS).join(ScrapeConfig::CA_FILE);
+    let file = directory.join(&name);
+    if !file.exists() {
+        return Ok(None);
+    }
+    let before = read_file(&file)?;
+    let trusted = read_file(&directory.join(files::TRUSTED))?;
+    if before == trusted {
+        return Ok(None);
+    }
+    files::create(&previous.join(&name), &before)?;
+    fs::write(&file, trusted).map_err(CommandError::cannot_write(&file))?;
+    Ok(Some(file))
 }

@@ -5,12 +5,13 @@ use std::path::Path;
 use super::node::Node;
 use super::settings::Settings;
 use super::{files, x509};
+use crate::Output;
 use crate::error::{CommandError, PrepareError};
 
-pub(super) fn check(node: &Node, target: &Path) -> Result<(), CommandError> {
+pub(super) fn check(node: &Node, target: &Path, output: &mut Output) -> Result<(), CommandError> {
     check_paths(target)?;
     check_trust(node, target)?;
-    check_hosts(node, target)
+    compare_certificates(node, target, output)
 }
 
 /// The installed file can have authorities that were added on this machine, such as that of the clients.
@@ -78,14 +79,26 @@ fn check_trust(node: &Node, target: &Path) -> Result<(), PrepareError> {
 }
 
 /// A renewal keeps all names. So a certificate with fewer is an earlier one, or that of another cluster with the same name.
-fn check_hosts(node: &Node, target: &Path) -> Result<(), CommandError> {
+fn compare_certificates(
+    node: &Node,
+    target: &Path,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     let file = target.join(files::CERTIFICATE);
-    let Ok(installed) = x509::hosts_in(&file) else {
+    let Ok(mut chain) = x509::read(&file) else {
         // The new certificate repairs one that is missing or damaged.
         return Ok(());
     };
-    let prepared = x509::hosts_in(&node.directory.join(files::CERTIFICATE))?;
-    match installed.into_iter().find(|host| !prepared.contains(host)) {
+    let installed = chain.remove(0);
+    let prepared = x509::read(&node.directory.join(files::CERTIFICATE))?.remove(0);
+    if prepared.valid_seconds.end < installed.valid_seconds.end {
+        output.note("warning: the prepared certificate expires before the installed one: check that this is the newest directory");
+    }
+    let lost = installed
+        .hosts
+        .iter()
+        .find(|host| !prepared.hosts.contains(host));
+    match lost {
         Some(host) => Err(PrepareError::HostRemoved {
             file,
             host: host.to_string(),

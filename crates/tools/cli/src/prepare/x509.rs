@@ -32,9 +32,13 @@ pub(super) struct Certificate {
     pub(super) issuer: Vec<u8>,
     pub(super) public_key: Vec<u8>,
     pub(super) key_id: Option<Vec<u8>>,
+    pub(super) issuer_key_id: Option<Vec<u8>>,
     pub(super) may_sign: bool,
+    pub(super) is_for_servers: bool,
+    /// The number of authorities that may be below this one.
+    pub(super) intermediates_max: Option<u32>,
     pub(super) valid_seconds: Range<i64>,
-    hosts: Vec<Host>,
+    pub(super) hosts: Vec<Host>,
 }
 
 impl Certificate {
@@ -48,7 +52,10 @@ impl Certificate {
             issuer: parsed.issuer().as_raw().to_vec(),
             public_key: parsed.public_key().subject_public_key.data.to_vec(),
             key_id: None,
+            issuer_key_id: None,
             may_sign: parsed.is_ca(),
+            is_for_servers: true,
+            intermediates_max: None,
             valid_seconds: validity.not_before.timestamp()..validity.not_after.timestamp(),
             hosts: Vec::new(),
         };
@@ -56,6 +63,16 @@ impl Certificate {
             match extension.parsed_extension() {
                 ParsedExtension::SubjectKeyIdentifier(id) => {
                     certificate.key_id = Some(id.0.to_vec())
+                }
+                ParsedExtension::AuthorityKeyIdentifier(authority) => {
+                    certificate.issuer_key_id =
+                        authority.key_identifier.as_ref().map(|id| id.0.to_vec());
+                }
+                ParsedExtension::BasicConstraints(constraints) => {
+                    certificate.intermediates_max = constraints.path_len_constraint;
+                }
+                ParsedExtension::ExtendedKeyUsage(usage) => {
+                    certificate.is_for_servers = usage.any || usage.server_auth;
                 }
                 ParsedExtension::KeyUsage(usage) => certificate.may_sign &= usage.key_cert_sign(),
                 ParsedExtension::SubjectAlternativeName(names) => {
