@@ -26,7 +26,7 @@ const OTHER: &str = "integrations.traffic.data";
 pub(crate) struct Guarded {
     pub(crate) cluster: Cluster,
     pub(crate) administrator: String,
-    _directory: TempDir,
+    key_directory: TempDir,
 }
 
 impl Guarded {
@@ -53,7 +53,7 @@ impl Guarded {
         Self {
             cluster: cluster.await,
             administrator,
-            _directory: directory,
+            key_directory: directory,
         }
     }
 
@@ -63,6 +63,16 @@ impl Guarded {
             ..ClientConfig::new(self.cluster.bootstrap())
         })
         .await
+    }
+
+    /// A node accepts the new key from its next start on.
+    pub(super) async fn replace_bootstrap_key(&self) {
+        let generated = flotilla(&["key", "generate"], "").await;
+        std::fs::write(
+            self.key_directory.path().join("bootstrap.key"),
+            generated.stdout,
+        )
+        .unwrap();
     }
 
     /// The state of the cluster as JSON, with the findings of `doctor`.

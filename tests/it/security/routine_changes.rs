@@ -3,7 +3,9 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use flotilla_client::{Client, ConsumerConfig, ErrorCode, NewTopic, OffsetSpec, ProducerRecord};
+use flotilla_client::{
+    Client, ConsumerConfig, ErrorCode, NewTopic, NodeId, OffsetSpec, ProducerRecord,
+};
 use flotilla_harness::cluster::{CommandOutcome, flotilla};
 use flotilla_harness::condition::until;
 use tempfile::NamedTempFile;
@@ -14,6 +16,21 @@ use crate::support::topics::{FIRST, name, publish_with_ids};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const HOUR: Duration = Duration::from_secs(3_600);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn different_bootstrap_keys_are_a_finding() {
+    const FINDING: &str = "bootstrap-keys-differ";
+    let mut guarded = Guarded::start(3).await;
+    assert!(!guarded.findings().await.contains(FINDING));
+    guarded.replace_bootstrap_key().await;
+    let node = guarded.cluster.node_mut(NodeId::new(3));
+    node.kill();
+    node.start();
+    until("the difference is reported", TIMEOUT, async || {
+        guarded.findings().await.contains(FINDING).then_some(())
+    })
+    .await;
+}
 
 /// Goal: no request fails while a key is rotated, and the old secret then stops, also for a running consumer.
 #[tokio::test(flavor = "multi_thread")]

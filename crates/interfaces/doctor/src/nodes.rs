@@ -387,6 +387,14 @@ fn compare(findings: &mut Findings, reports: &[NodeReport]) {
             "sudo apt install ./flotilla_*.deb",
         );
     }
+    if let Some(ids) = differences(reports, |report| report.settings.get("bootstrap_key_id")) {
+        let problem = format!(
+            "the nodes accept different bootstrap keys, so a replaced one may still work: {ids}"
+        );
+        findings.add(Severity::Warning, "bootstrap-keys-differ", problem).remedy(
+"put the same key into auth.bootstrap_key_file on all nodes, and restart them one after another",
+"sudo systemctl restart flotilla");
+    }
     let keys = reports
         .first()
         .into_iter()

@@ -35,6 +35,13 @@ pub(super) async fn describe(
         own.node_id = node.id.get();
         own.clock_ms = node.own_time().as_millis();
         own.conditions.extend(takeover);
+        // The setting only names a file. The id, which is no secret, shows whether the nodes have the same key in it.
+        if let Some(auth) = &node.config.auth
+            && let Some(key) = &auth.bootstrap_key
+        {
+            own.settings
+                .insert("bootstrap_key_id".to_owned(), key.id().to_string());
+        }
         Some(own)
     };
     let (others, own) = tokio::join!(others, own);
