@@ -32,6 +32,23 @@ async fn different_bootstrap_keys_are_a_finding() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn node_without_authentication_is_critical() {
+    let mut guarded = Guarded::start(3).await;
+    let node = guarded.cluster.node_mut(NodeId::new(3));
+    node.kill();
+    node.add_environment("FLOTILLA_AUTH_ENABLED", "off");
+    node.add_environment("FLOTILLA_AUTH_BOOTSTRAP_KEY_FILE", "off");
+    node.start();
+    until("doctor reports it", TIMEOUT, async || {
+        let doctor = run(&guarded, &guarded.administrator, "doctor", "").await;
+        let is_reported =
+            |line: &str| line.starts_with("CRITICAL") && line.contains("auth.enabled");
+        doctor.stdout.lines().any(is_reported).then_some(())
+    })
+    .await;
+}
+
 /// Goal: no request fails while a key is rotated, and the old secret then stops, also for a running consumer.
 #[tokio::test(flavor = "multi_thread")]
 async fn key_is_rotated_under_load() {

@@ -404,10 +404,17 @@ fn compare(findings: &mut Findings, reports: &[NodeReport]) {
         SHARED_SETTINGS.iter().any(|shared| key.starts_with(shared)) && !key.ends_with("_file")
     }) {
         if let Some(values) = differences(reports, |report| report.settings.get(key)) {
+            let (severity, effect) = match key.as_str() {
+                "auth.enabled" => (
+                    Severity::Critical,
+                    ", so everyone who reaches a node without it has full access",
+                ),
+                _ => (Severity::Warning, ""),
+            };
             let finding = findings.add(
-                Severity::Warning,
+                severity,
                 "settings-differ",
-                format!("the nodes have different values for {key}: {values}"),
+                format!("the nodes have different values for {key}{effect}: {values}"),
             );
             finding.remedy(
                 "set the same value on all nodes, and restart them one after another",
