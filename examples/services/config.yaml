@@ -1,4 +1,4 @@
-# Settings of the example examples/rust/auth_and_profile.rs. docs/services.md describes the keys.
+# Settings of the example examples/rust/auth_and_profile.rs. docs/service-library.md describes the keys.
 server:
   grpc_port: "9000"
   http_port: "8080"
