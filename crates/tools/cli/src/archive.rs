@@ -34,7 +34,7 @@ pub enum ArchiveCommand {
     Points(PointsArgs),
     /// List the deleted topics that `restore --topic` can bring back; needs no cluster
     DeletedTopics(SourceArgs),
-    /// Let the cluster read the whole archive now, and copy again what is damaged or missing and on its disks
+    /// Check the whole archive now, and replace damaged or missing records that are still on the disks
     Check,
     /// Make this cluster the writer of its archive again, after it has met a copy of itself or was retired
     Claim(Confirmation),

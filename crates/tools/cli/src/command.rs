@@ -133,7 +133,7 @@ pub enum ClientCommand {
     /// Find out why a token is accepted or refused
     #[command(subcommand, after_help = Exit::HELP)]
     Auth(AuthCommand),
-    /// Create, list and delete API keys
+    /// Create, list, rotate and delete API keys
     #[command(subcommand, after_help = Exit::HELP)]
     Key(KeyCommand),
     /// Limit what a principal can use, and show its use

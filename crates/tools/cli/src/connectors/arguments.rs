@@ -33,7 +33,7 @@ pub enum ConnectorCommand {
     Resume(NameArgs),
     /// Connect to the database again, for example after its settings were corrected
     Restart(NameArgs),
-    /// Check the settings, the permissions and the tables of the database, and print SQL that solves problems
+    /// Check the database's settings, permissions and tables, and print SQL that solves problems
     ///
     /// The exit code is 1 if there is an error.
     Doctor(NameArgs),
@@ -54,9 +54,9 @@ pub enum ConnectorCommand {
     ///
     /// A connector without a replication slot takes over the existing slot `slot.name`. No table is copied.
     SetOffsets(SetOffsetsArgs),
-    /// Let a paused connector start as a new one: with a new replication slot, and a copy as `snapshot.mode` says
+    /// Let a paused connector start over with a new replication slot
     ///
-    /// On a terminal, the command asks for confirmation.
+    /// `snapshot.mode` decides whether the tables are copied. On a terminal, the command asks for confirmation.
     ResetOffsets(ResetOffsetsArgs),
     /// Drop the replication slot of a connector and delete it; its topics stay
     ///

@@ -19,7 +19,9 @@ pub enum StandbyCommand {
         #[arg(long)]
         check: bool,
     },
-    /// Make the standby the primary. It continues from the last recovery point, and the former primary retires
+    /// Make the standby the primary
+    ///
+    /// It continues from the last recovery point, and the former primary retires.
     Promote(PromoteArgs),
     /// On a retired cluster: save the records that its successor lacks
     LostRecords(LostRecordsArgs),
