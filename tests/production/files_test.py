@@ -264,6 +264,25 @@ class FilesTest(unittest.TestCase):
             Path("chain.pem").write_text(Path("ca.pem").read_text() + Path("root.pem").read_text())
             self.assert_refused("prepare shop a --authority-file chain.pem --authority-key-file ca.key", INVALID, named)
 
+    def test_renewal_keeps_the_group_of_the_key(self) -> None:
+        self.cluster(SHOP)
+        self.cluster(f"{INSTALL} shop/node-1")
+        self.cluster("prepare shop --renew")
+        self.assertIn("certificates replaced", self.cluster("install shop/node-1 --to etc").stdout)
+        self.assertEqual(Path("etc/node-key.pem").stat().st_gid, os.getgid())
+
+    def test_extended_root_must_replace_its_earlier_certificate(self) -> None:
+        request = "req -x509 -config /dev/null -nodes -addext basicConstraints=CA:TRUE -subj /CN=Root -out root.pem"
+        authority = "--authority-file root.pem --authority-key-file root.key"
+        openssl(f"{request} -days 5 -newkey ed25519 -keyout root.key")
+        self.cluster(f"{SHOP} {authority}")
+        self.cluster(f"{INSTALL} shop/node-1")
+        openssl(f"{request} -days 3650 -key root.key")
+        self.assert_refused(f"prepare shop --renew {authority}", INVALID, "expires before the new certificates")
+        shutil.copy("root.pem", "shop/ca.pem")
+        self.cluster(f"prepare shop --renew {authority}")
+        self.cluster(f"{INSTALL} shop/node-1")
+
     def test_install_warns_of_an_earlier_copy(self) -> None:
         self.cluster(f"{SHOP} --days 30")
         shutil.copytree("shop/node-1", "earlier")

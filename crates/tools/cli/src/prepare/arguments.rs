@@ -80,9 +80,9 @@ pub struct InstallArgs {
     /// Directory from which the node reads its files
     #[arg(long, value_name = "DIR", default_value = INSTALLED)]
     pub(super) to: PathBuf,
-    /// Unix group of the node's user, which may read the keys
-    #[arg(long, value_name = "NAME", default_value = "flotilla")]
-    pub(super) unix_group: String,
+    /// Unix group of the node's user, which may read the keys [default: that of the installed key, or flotilla]
+    #[arg(long, value_name = "NAME")]
+    pub(super) unix_group: Option<String>,
 }
 
 #[derive(Debug, thiserror::Error)]

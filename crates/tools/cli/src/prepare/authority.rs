@@ -80,6 +80,24 @@ impl Authority {
         .into())
     }
 
+    /// Fails if the trusted file has only an earlier certificate of the root, which expires before the new certificates.
+    pub(super) fn check_root_lasts_in(&self, trusted: &Path) -> Result<(), CommandError> {
+        let root = self.top();
+        let last_expiry = x509::read(trusted)?
+            .iter()
+            .filter(|copy| copy.subject == root.subject && copy.public_key == root.public_key)
+            .map(|copy| copy.valid_seconds.end)
+            .max();
+        if last_expiry.is_some_and(|seconds| seconds < self.expiry_seconds()) {
+            let reason = format!(
+                "its copy of {} expires before the new certificates: replace it with the renewed root, here and in all clients",
+                root.name
+            );
+            return Err(PrepareError::unusable(trusted, reason).into());
+        }
+        Ok(())
+    }
+
     pub(super) fn save(&self, directory: &Path) -> Result<(), CommandError> {
         files::create(&directory.join(OWN_CERTIFICATE), &self.trusted())?;
         files::create(&directory.join(OWN_KEY), &self.key.serialize_pem())

@@ -3,7 +3,7 @@
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::net::{TcpListener, ToSocketAddrs};
-use std::os::unix::fs::{PermissionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -65,7 +65,17 @@ pub(super) fn run(
         }
     }
     let steps = plan(&node, &target, installation)?;
-    apply(&steps, &target, group_id(&args.unix_group)?)?;
+    let group = choose_group(args.unix_group.as_deref(), &target)?;
+    for step in steps
+        .iter()
+        .filter(|step| step.writes() && step.file.is_symlink())
+    {
+        output.note(format_args!(
+            "warning: the link {} is replaced with a file",
+            step.file.display()
+        ));
+    }
+    apply(&steps, &target, group)?;
     for step in steps.iter().filter(|step| step.action == Action::Keep) {
         output.note(format_args!(
             "warning: {} differs from the prepared file, and was kept: only certificates are replaced, so update the outdated copy yourself",
@@ -267,6 +277,15 @@ fn stage(step: &Step, group: u32) -> io::Result<PathBuf> {
     file.write_all(step.text.as_bytes())?;
     file.sync_all()?;
     Ok(path)
+}
+
+/// The node must still be able to read its key after a renewal.
+fn choose_group(given: Option<&str>, target: &Path) -> Result<u32, PrepareError> {
+    match (given, fs::metadata(target.join(files::PRIVATE_KEY))) {
+        (Some(group), _) => group_id(group),
+        (None, Ok(installed)) => Ok(installed.gid()),
+        (None, Err(_)) => group_id("flotilla"),
+    }
 }
 
 fn group_id(group: &str) -> Result<u32, PrepareError> {

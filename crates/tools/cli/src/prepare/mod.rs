@@ -72,6 +72,9 @@ fn prepare(
             authority.check_is_issuer_of(&node.directory.join(files::CERTIFICATE))?;
         }
     }
+    if args.add || args.renew {
+        authority.check_root_lasts_in(&directory.join(files::TRUSTED))?;
+    }
     let (nodes, next_step) = if args.renew {
         let previous = renewal::renew(args, &existing.nodes, &authority)?;
         output.note(format_args!(
