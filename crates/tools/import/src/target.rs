@@ -169,7 +169,7 @@ impl Target {
         hidden: Hidden<'_>,
         request: &LoadPartitionRequest,
     ) -> Result<u64, ImportError> {
-        match self.backups.call(request).await {
+        match self.backups.load_partition(request).await {
             Ok(response) => Ok(response.end_offset),
             Err(error) if error.code() == ErrorCode::UnknownTopic => Err(ImportError::Canceled),
             Err(error) => {
