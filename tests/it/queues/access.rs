@@ -144,3 +144,27 @@ async fn workers_need_the_queue_and_its_topic_at_each_call() {
     assert_ne!(partition.error_code, 0, "{fetched:?}");
     assert!(partition.acquired_records.is_empty(), "{fetched:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn acl_for_other_groups_does_not_deny_the_queue_of_a_share_group() {
+    let guarded =
+        Guarded::start_with(1, &[("listen.kafka", ""), ("auth.kafka_acls", "true")]).await;
+    let operator = guarded.client(&guarded.administrator).await.unwrap();
+    create(&operator, &name("jobs"), 1, 1).await;
+    let admin = operator.admin();
+    let key = admin.create_key("shop").await.unwrap();
+    let acls = [
+        "Read Topic:jobs",
+        "Read Group:shop",
+        "deny-All Group:shop.*",
+    ];
+    let acls = acls.map(|acl| format!("User:shop {acl}"));
+    admin
+        .change_access_rules(acls.to_vec(), Vec::new())
+        .await
+        .unwrap();
+    let connection = plain(&guarded.cluster, &key).await.unwrap();
+    let mut member = Member::join(connection, "shop").await.unwrap();
+    publish_jobs(&operator, &["a1"]).await;
+    member.expect(&[(0, 1)]).await;
+}

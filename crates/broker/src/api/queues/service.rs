@@ -10,7 +10,7 @@ use flotilla_types::WorkName;
 use tokio::sync::watch;
 
 use super::owners::Owners;
-use crate::api::stored_work::{is_queue, share_group_of, topic_of};
+use crate::api::stored_work::{is_implicit_queue, is_queue, share_group_of, topic_of};
 use crate::api::subscriptions::{unknown_subscription, work_id};
 use crate::core::call::ApiService;
 use crate::core::errors;
@@ -66,14 +66,15 @@ impl QueueService {
         // The rules of a share group apply to its queues. A denial of either name overrides the other.
         let queue = Resource::Group(name.as_str());
         let group = work.and_then(share_group_of).map_or(queue, Resource::Group);
-        let is_denied = |resource| {
-            state
-                .access_rules()
-                .denial(origin.caller(), action, resource)
-                .is_some()
+        let (rules, caller) = (state.access_rules(), origin.caller());
+        // For Kafka's ACLs, the derived name of an implicit queue is that of another group.
+        let queue_denial = if work.is_some_and(|work| is_implicit_queue(&id, work)) {
+            rules.native_denial(caller, action, queue)
+        } else {
+            rules.denial(caller, action, queue)
         };
-        let uses_group =
-            is_denied(group) || (!is_denied(queue) && node.may(origin.caller(), action, group));
+        let uses_group = rules.denial(caller, action, group).is_some()
+            || (queue_denial.is_none() && node.may(caller, action, group));
         node.allow(origin, action, if uses_group { group } else { queue })?;
         let work = work.ok_or_else(|| unknown_subscription(name))?;
         if action == AccessAction::Consume {
