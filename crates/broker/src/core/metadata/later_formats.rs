@@ -39,6 +39,8 @@ const FILTER_ERRORS_LEVEL: FormatLevel = FormatLevel::new(4);
 const KAFKA_SECURITY_LEVEL: FormatLevel = FormatLevel::new(4);
 /// Maximum time for a cluster to detect that all of its nodes support the same format level.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same while a node of an earlier release responds. The refusal must reach a client before its attempt times out.
+const MIXED_FINDING_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Node {
     /// Fails if some nodes cannot parse the filter. An invalid filter passes: its own check gives the reason.
@@ -61,10 +63,25 @@ impl Node {
 
     /// The format level of the cluster. If it is below `wanted`, waits briefly until it is raised.
     pub(crate) async fn await_format_level(&self, wanted: FormatLevel) -> FormatLevel {
+        let level = self.state().format_level();
+        if level >= wanted {
+            return level;
+        }
+        let is_mixed = self
+            .raft
+            .responsive_peers()
+            .into_iter()
+            .filter_map(|peer| self.raft.format_level(peer))
+            .any(|supported| supported < wanted);
+        let wait = if is_mixed {
+            MIXED_FINDING_TIMEOUT
+        } else {
+            FINDING_TIMEOUT
+        };
         let mut state = self.watch_state();
         let raised = state.wait_for(|state| state.format_level() >= wanted);
         // A node of an earlier release may remain in the cluster for a long time.
-        let _ = timeout(FINDING_TIMEOUT, raised).await;
+        let _ = timeout(wait, raised).await;
         self.state().format_level()
     }
 
