@@ -13,7 +13,7 @@ use super::decoding::{bodies, framed, publish_values, register};
 use crate::push::delivery::{
     TIMEOUT, delivering_node, handle, header, publish, read, start_cluster, subscription, work,
 };
-use crate::support::topics::{create, name};
+use crate::support::topics::{create, name, publish_with_ids};
 
 async fn selection(
     client: &Client,
@@ -101,7 +101,8 @@ async fn failures_are_counted_apart_and_can_become_dead_letters() {
     phase("the counts and the last error outlive the node that delivers");
     let node = delivering_node(&client, "skips").await;
     cluster.node_mut(node).kill();
-    publish_values(&client, &[br#"{"price":6}"#]).await;
+    let record = ProducerRecord::new(name("orders"), r#"{"price":6}"#);
+    publish_with_ids(&client, vec![record]).await;
     let status = selection(&client, "skips", has_totals([1, 2, 1, 0])).await;
     assert_eq!(status.filter_failure.unwrap().error, failure.error);
 }
