@@ -104,6 +104,7 @@ async fn rotation_can_be_canceled_only_during_its_overlap() {
     assert!(key("list").await.stdout.contains("OVERLAP ENDS"));
     assert!(key("rotate shop").await.stderr.contains("two secrets"));
     let canceled = key("rotate shop --cancel -o json").await;
+    assert_eq!(canceled.code, Some(0));
     assert_eq!(
         canceled.stdout.trim(),
         r#"{"name":"shop","result":"canceled"}"#
