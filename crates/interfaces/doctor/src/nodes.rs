@@ -391,9 +391,11 @@ fn compare(findings: &mut Findings, reports: &[NodeReport]) {
         let problem = format!(
             "the nodes accept different bootstrap keys, so a replaced one may still work: {ids}"
         );
-        findings.add(Severity::Warning, "bootstrap-keys-differ", problem).remedy(
-"put the same key into auth.bootstrap_key_file on all nodes, and restart them one after another",
-"sudo systemctl restart flotilla");
+        let finding = findings.add(Severity::Warning, "bootstrap-keys-differ", problem);
+        finding.remedy(
+            "put the same key into auth.bootstrap_key_file on all nodes, and restart them one after another",
+            "sudo systemctl restart flotilla",
+        );
     }
     let keys = reports
         .first()

@@ -66,7 +66,8 @@ impl QueueService {
         // The rules of a share group apply to its queues. A denial of either name overrides the other.
         let queue = Resource::Group(name.as_str());
         let group = work.and_then(share_group_of).map_or(queue, Resource::Group);
-        let (rules, caller) = (state.access_rules(), origin.caller());
+        let rules = state.access_rules();
+        let caller = origin.caller();
         // For Kafka's ACLs, the derived name of an implicit queue is that of another group.
         let queue_denial = if work.is_some_and(|work| is_implicit_queue(&id, work)) {
             rules.native_denial(caller, action, queue)
